@@ -359,7 +359,7 @@ let unitTests: [Target] = [
     testSupport("Core/StoreTestKit", ["EtcdAPI", "Host", "MVCC", "PageStore", "Simulation"]),
     tests("Core/MVCCTests", ["Bytes", "EtcdAPI", "Host", "MVCC", "Simulation", "StoreTestKit"]),
     tests("Core/WALTests", ["Bytes", "Host", "Raft", "Records", "Simulation", "WAL"], data: ["Fixtures"]),
-    tests("Core/WatchTests", ["Budget", "EtcdAPI", "Host", "MVCC", "StoreTestKit", "Watch"]),
+    tests("Core/WatchTests", ["Budget", "EtcdAPI", "Host", "MVCC", "Simulation", "StoreTestKit", "Watch"]),
     testSupport("Net/HTTPTestKit", ["CNGHTTP2", "HTTP", nioCore, nioEmbedded]),
     tests("Net/GRPCTests", ["Budget", "Bytes", "CZlib", "GRPC", "HTTP", "HTTPTestKit", "Polling", "Simulation", nioCore]),
     tests(

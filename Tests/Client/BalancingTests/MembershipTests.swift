@@ -1,6 +1,7 @@
 import Addresses
 import Balancing
 import Host
+import Simulation
 import Testing
 
 /// Following the cluster's members. #3092 and #2835: a failed refresh emptied the list; #8132: replacing all members lost the cluster;
@@ -341,7 +342,7 @@ struct MembershipTests {
     }
 
     /// Up to the limit the work grows with the number: a start with all of them is no matter of seconds.
-    @Test func manyEndpointsStartTogether() {
+    @Test(.enabled(if: isLongRun, "long")) func manyEndpointsStartTogether() {
         let many = (0..<EndpointAddress.mostEndpoints).map { Seed(EndpointAddress(scheme: .http, host: "host\($0)", port: 2379)) }
         var world = World(seeds: many)
         world.run(3_000)

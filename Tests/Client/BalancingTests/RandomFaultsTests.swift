@@ -75,7 +75,7 @@ struct RandomFaultsTests {
         }
     }
 
-    @Test(arguments: UInt64(1)...scaled(10, long: 30))
+    @Test(arguments: UInt64(1)...scaled(4, long: 30))
     func invariantsHold(_ seed: UInt64) { _ = run(seed) }
 
     @Test func aSeedGivesTheSameRunEachTime() {

@@ -2,6 +2,7 @@ import Budget
 import EtcdAPI
 import Host
 import MVCC
+import Simulation
 import StoreTestKit
 import Testing
 import Watch
@@ -17,7 +18,7 @@ import Watch
         var heard: [Event] = []
     }
 
-    @Test(arguments: UInt64(1)...12, [1, 2, 1000])
+    @Test(arguments: UInt64(1)...scaled(5, long: 12), [1, 2, 1000])
     func everyWatcherHearsExactlyItsPartOfHistory(seed: UInt64, pagesPerCachedPage: Int) throws {
         var random = SeededRandom(seed: seed)
         let bench = try Bench {
@@ -48,7 +49,7 @@ import Watch
 
     /// Watchers share streams, which take a few bytes at a time; turns, slices and the cache are tiny, so that every response
     /// is interrupted somewhere by a creation, a cancellation, a progress request or a commit.
-    @Test(arguments: UInt64(1)...16, [1, 2, 1000])
+    @Test(arguments: UInt64(1)...scaled(6, long: 16), [1, 2, 1000])
     func interruptedResponsesArriveWhole(seed: UInt64, pagesPerCachedPage: Int) throws {
         var random = SeededRandom(seed: seed)
         let bench = try Bench {

@@ -40,8 +40,8 @@ import Testing
         }
     }
 
-    @Test(arguments: BlockDamage.allCases, [1, 3]) func aRunningMemberRewritesDamagedFiles(damage: BlockDamage, size: Int) throws
-    {
+    @Test(arguments: BlockDamage.allCases, scaled([1], long: [1, 3]))
+    func aRunningMemberRewritesDamagedFiles(damage: BlockDamage, size: Int) throws {
         let make = { try DamagedCluster(seed: 2, size: size) { $0.shortestScrubPause = .seconds(1) } }
         try forEachBlock(damage, seed: 2, make) { world, path, strike in
             guard !path.hasSuffix("/db") else { return }

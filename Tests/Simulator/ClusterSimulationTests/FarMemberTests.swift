@@ -33,7 +33,7 @@ import Testing
         }
     }
 
-    @Test(arguments: seeds(2, long: 12), [(3, 300), (5, 300), (5, 600)] as [(Int, Int64)])
+    @Test(arguments: seeds(1, long: 12), [(3, 300), (5, 300), (5, 600)] as [(Int, Int64)])
     func readsWritesRenewalsAndJoinsComplete(seed: UInt64, shape: (size: Int, heartbeat: Int64)) throws {
         let options = ClusterOptions(founders: shape.size, seed: seed) {
             $0.heartbeatInterval = .milliseconds(shape.heartbeat)

@@ -62,7 +62,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [3, 5], [TransferReason.cannotReplicate, .unreachableFollower, .slowLink, .slowWAL])
+    @Test(arguments: scaled([3], long: [3, 5]), [TransferReason.cannotReplicate, .unreachableFollower, .slowLink, .slowWAL])
     func clientsOfAHealthyMemberAreSoonServedAgain(size: Int, trouble: TransferReason) throws {
         let led = try LedCluster(size, seed: UInt64(size))
         let clients = Clients(led)
@@ -183,7 +183,7 @@ import Testing
         #expect(trouble.links.count > 1 || led.cluster.leaders.first?.id == 3, "seed \(seed)")
     }
 
-    @Test(arguments: seeds(1, long: 20), [3, 5])
+    @Test(arguments: seeds(1, long: 20), scaled([3], long: [3, 5]))
     func aLittleLossBetweenTheFollowersDoesNotExcuseTheLeader(seed: UInt64, size: Int) throws {
         let led = try LedCluster(size, seed: seed)
         let followers = led.cluster.members.map(\.id).filter { $0 != 1 }
@@ -195,7 +195,7 @@ import Testing
         #expect(reasons(led) == [.slowLink], "seed \(seed)")
     }
 
-    @Test(arguments: seeds(1, long: 10), [1, 3, 10])
+    @Test(arguments: seeds(1, long: 10), scaled([3], long: [1, 3, 10]))
     func equalLossOrAFollowersLossMovesNothing(seed: UInt64, percent: Int) throws {
         for isEqual in [true, false] {
             let led = try LedCluster(seed: seed)
@@ -226,10 +226,9 @@ import Testing
         #expect(reasons(led) == [.slowLink] && led.elections == 1 && clients.areServed(from: start + .seconds(10)))
     }
 
-    @Test(arguments: [
-        "delay", "large packets", "loss", "disks", "dead follower", "stalled follower", "follower's link", "slow follower",
-        "all links",
-    ])
+    @Test(
+        arguments: ["loss", "disks", "dead follower", "follower's link"]
+            + scaled([], long: ["delay", "large packets", "stalled follower", "slow follower", "all links"]))
     func aTroubleThatNoOtherLeaderWouldCureCausesNoElection(trouble: String) throws {
         let led = try LedCluster(seed: 3)
         let network = led.cluster.network
@@ -343,7 +342,7 @@ import Testing
     }
 
     /// Member 2 is the other end of the bad link, and has never given way.
-    @Test(arguments: ["cut", "slow", "narrow outwards", "narrow inwards"])
+    @Test(arguments: ["cut", "narrow outwards"] + scaled([], long: ["slow", "narrow inwards"]))
     func aPreferredZoneGetsNoLeadershipWhileOneOfItsLinksIsBad(trouble: String) throws {
         let led = try cluster(in: [1: "a", 2: "b", 3: "c"], preferring: ["a", "b"])
         let (network, link) = (led.cluster.network, VirtualNetwork.Link(from: 1, to: 2))

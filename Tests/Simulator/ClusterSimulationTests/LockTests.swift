@@ -166,14 +166,14 @@ import Testing
         return world
     }
 
-    @Test(arguments: seeds(2, long: 100), [false, true])
+    @Test(arguments: seeds(1, long: 100), [false, true])
     func lateAndRepeatedCallsNeverMakeTwoHolders(seed: UInt64, mixed: Bool) throws {
         let world = try world(seed: seed, mixed: mixed)
         #expect(world.violations == [], "seed \(seed)")
         #expect(world.acquisitions > 0 && world.failedCalls > 0, "seed \(seed)")
     }
 
-    @Test func theRuleWouldBeUnsafeBesideOlderMembers() throws {
+    @Test(.enabled(if: isLongRun, "long")) func theRuleWouldBeUnsafeBesideOlderMembers() throws {
         let finds = try (UInt64(1)...40).contains { try !world(seed: $0, mixed: true, assumesClaims: true).violations.isEmpty }
         #expect(finds)
     }

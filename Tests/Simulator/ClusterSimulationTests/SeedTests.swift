@@ -15,7 +15,7 @@ import Testing
         return try SimulationRun(settings).run()
     }
 
-    @Test(arguments: UInt64(1)...scaled(4, long: 16))
+    @Test(arguments: UInt64(1)...scaled(2, long: 16))
     func aRunKeepsEveryPromise(seed: UInt64) throws {
         let outcome = try outcome(seed)
         #expect(outcome.violation == nil, "quorate-simulate --seed \(seed) --span 8 --trace")
@@ -31,7 +31,7 @@ import Testing
     }
 
     /// In these, a `created` overtakes the responses to earlier progress requests.
-    @Test(arguments: [UInt64(56), 112, 194])
+    @Test(arguments: scaled([UInt64(56)], long: [56, 112, 194]))
     func proxiesLoseNoHistoryInFrontOfEtcd(seed: UInt64) throws {
         #expect(
             try outcome(seed, withProxies: true).violation == nil,

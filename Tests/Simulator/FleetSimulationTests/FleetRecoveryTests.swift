@@ -24,14 +24,14 @@ struct FleetRecoveryTests {
         #expect(fleet.connections == 3 * Self.size)
     }
 
-    @Test(arguments: scaled([.pause], long: Fleet.Trouble.allCases), [1] as [UInt64])
+    @Test(.enabled(if: isLongRun, "long"), arguments: Fleet.Trouble.allCases, [1] as [UInt64])
     func probesAloneLoseNoLeaseEither(trouble: Fleet.Trouble, seed: UInt64) {
         let fleet = fleet(.probesOnly, after: trouble, seed: seed)
         defer { fleet.close() }
         #expect(fleet.lostLeases == 0)
     }
 
-    @Test(arguments: scaled([.pause], long: Fleet.Trouble.allCases), [1] as [UInt64])
+    @Test(.enabled(if: isLongRun, "long"), arguments: Fleet.Trouble.allCases, [1] as [UInt64])
     func abandonedHandshakesAreFoundToLoseLeases(trouble: Fleet.Trouble, seed: UInt64) {
         let fleet = fleet(.impatient, after: trouble, seed: seed)
         defer { fleet.close() }
@@ -46,7 +46,7 @@ struct FleetRecoveryTests {
         #expect(try #require(fleet.workers.map(\.longestWait).max()) < .milliseconds(1_750))
     }
 
-    @Test(arguments: Simulation.seeds(3, long: 15))
+    @Test(arguments: Simulation.seeds(1, long: 15))
     func randomTroublesLeaveNoEffects(seed: UInt64) {
         let fleet = Fleet(size: 20, seed: seed)
         defer { fleet.close() }

@@ -87,7 +87,7 @@ struct FormationTests {
         #expect(bootstraps > 15)
     }
 
-    @Test(arguments: ["init", "join", "repair"], [false, true])
+    @Test(arguments: ["init", "join", "repair"], scaled([false], long: [false, true]))
     func aReplacementThatIsKilledAtAnyStepRemovesOneMember(command: String, leadersLackRoute: Bool) throws {
         let world = try formed()
         world.simulation.leadersLackSeatRoute = leadersLackRoute

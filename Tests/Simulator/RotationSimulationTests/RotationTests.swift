@@ -29,7 +29,7 @@ import Testing
         }
     }
 
-    @Test func skippingAMemberThatIsDownIsDetected() throws {
+    @Test(.enabled(if: isLongRun, "long")) func skippingAMemberThatIsDownIsDetected() throws {
         let isDetected: Bool = try (UInt64(0)..<30).contains { seed in
             let world: RotationWorld = try RotationWorld(seed: seed, members: 3)
             (world.faultsLeft, world.skipsDownMembers) = (30, true)
