@@ -12,7 +12,7 @@ SEED = 124
 QUICK_STEPS = frozenset(["compact", "defragment", "isolate", "kill", "pause", "restart"])
 
 
-# Its clients and ten daemons need most of a processor. With a third of one, the run takes over three times as long.
+# Beside other tests, its clients and daemons get too little processor time to finish within the limit.
 @pytest.mark.exclusive
 def test_a_short_seed_passes(trial):
     plan = plan_for(SEED, QUICK_STEPS)
