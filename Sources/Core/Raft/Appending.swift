@@ -1,9 +1,10 @@
 /// The follower's side of replication (Raft paper, figure 2).
 extension RaftNode {
     mutating func takeAppend(_ message: Message) throws(RaftError) {
+        try checkAgainstCommitted(message.index, term: message.logTerm)
         if message.index < commit {
             // Everything up to the commit index matches already, or one of the two logs is broken.
-            try checkAgainstCommitted(message.entries)
+            for entry in message.entries { try checkAgainstCommitted(entry.index, term: entry.term) }
             acknowledge(commit, to: message.from)
             return
         }
@@ -21,10 +22,12 @@ extension RaftNode {
         if !isCommitNotice { acknowledge(lastIndex, to: message.from) }
     }
 
-    private func checkAgainstCommitted(_ entries: [Entry]) throws(RaftError) {
-        for entry in entries where entry.index <= commit {
-            guard let known = log.term(at: entry.index), known != entry.term else { continue }
-            throw .conflictBelowCommit(index: entry.index, commit: commit)
+    /// Throws if a log with this entry cannot have all that is committed here. Terms never fall along a log, which also shows that
+    /// for entries that are compacted here, or follow the commit index.
+    func checkAgainstCommitted(_ index: LogIndex, term: Term) throws(RaftError) {
+        guard let known = log.term(at: min(max(index, log.baseIndex), commit)) else { return }
+        if term < known && index >= log.baseIndex || term > known && index <= commit {
+            throw .conflictBelowCommit(index: index, commit: commit)
         }
     }
 
@@ -64,7 +67,7 @@ extension RaftNode {
         guard message.commit <= log.lastIndex else {
             throw .commitOutOfRange(commit: message.commit, last: log.lastIndex)
         }
-        commit = max(commit, message.commit)
+        if trustsCommit(of: message) { commit = max(commit, message.commit) }
         adoptEpoch(of: message)
         let hint = isStopping ? Self.stoppingHint : 0
         let context: [UInt8] =

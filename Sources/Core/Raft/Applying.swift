@@ -19,6 +19,9 @@ extension RaftNode {
         if let awaited = installing, index >= awaited { installing = nil }
     }
 
+    /// For a member that has left its cluster's history for good. Entries after its commit index may have been acknowledged too.
+    public mutating func commitWholeLog() { commit = log.lastIndex }
+
     /// Entries after `index` up to `last` as they stand in the log, as many as fit in `maximumBytes` and at least one; none where the log does
     /// not hold the next one.
     public func entries(after index: LogIndex, through last: LogIndex, maximumBytes: Int) -> [Entry] {

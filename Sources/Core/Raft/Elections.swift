@@ -33,7 +33,7 @@ extension RaftNode {
         }
     }
 
-    var mayCampaign: Bool { role != .leader && isPromotable && !hasUnappliedChange && term < Term.max }
+    var mayCampaign: Bool { role != .leader && isPromotable && !abstains && !hasUnappliedChange && term < Term.max }
 
     mutating func requestPreVotes(_ now: Instant) {
         requestVotes(.preElection)
@@ -43,7 +43,7 @@ extension RaftNode {
     }
 
     /// A committed change of membership that is not applied: this member may count votes of the wrong cluster.
-    private var hasUnappliedChange: Bool {
+    var hasUnappliedChange: Bool {
         var found = false
         log.forEach(from: applied + 1, through: commit) { found = found || $0.kind != .normal }
         return found
@@ -66,7 +66,9 @@ extension RaftNode {
         if message.kind == .preVote, !arbitrate(message, now) { return }
         if message.kind == .vote, message.context == CampaignKind.transferContext { transferTerm = message.term }
         let isFree = vote == message.from || (vote == 0 && leader == 0) || (message.kind == .preVote && message.term > term)
-        let isGranted = isFree && log.isCovered(byLogEndingAt: message.index, term: message.logTerm)
+        let end = LogEnd(term: message.logTerm, index: message.index)
+        let mayVote: Bool = abstention?.mayVote(for: message.from, withLogEndingAt: end) ?? true
+        let isGranted = isFree && mayVote && log.isCovered(byLogEndingAt: message.index, term: message.logTerm)
         if isGranted && message.kind == .vote {
             vote = message.from
             timer.reset(now)

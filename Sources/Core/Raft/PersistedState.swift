@@ -10,6 +10,7 @@ public struct PersistedState: Equatable, Sendable {
     public var entries: [Entry]
     /// The last entry the state machine holds durably; at least `snapshotIndex`.
     public var applied: LogIndex
+    public var doubt: Doubt?
 
     public init(
         hardState: HardState = HardState(), confState: ConfState = ConfState(), snapshotIndex: LogIndex = 0,

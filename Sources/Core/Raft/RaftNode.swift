@@ -41,6 +41,8 @@ public struct RaftNode: Sendable {
     var ballot = Ballot()
     var timer: ElectionTimer
     var suspicion: LeaderSuspicion?
+    /// Set while this member may have forgotten votes or entries.
+    var abstention: Abstention?
     /// At most one for each voter.
     var ignoredPreVotes: [(request: Message, arrival: Instant)] = []
     /// The newest term whose election is known to have begun with a leadership transfer; zero if there is none.
@@ -73,6 +75,7 @@ public struct RaftNode: Sendable {
         random = SeededRandom(seed: configuration.seed)
         timer = ElectionTimer(start: now, patience: configuration.electionTimeout)
         timer.restart(now, timeout: configuration.electionTimeout, &random)
+        abstention = state.doubt.map { [term] in Abstention($0, term: term) }
         adoptCluster()
         if cluster.voters.isOnly(configuration.id) {
             // There is no leader to hear from, nor a vote to wait for.

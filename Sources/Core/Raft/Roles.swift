@@ -8,15 +8,18 @@ extension RaftNode {
             let due = min(duties.heartbeatDue, duties.quorumCheckDue, duties.fullRoundDue ?? duties.heartbeatDue)
             return duties.isTransferring ? min(due, duties.transferDeadline) : due
         }
-        return isPromotable ? min(timer.deadline, suspicion?.nextAttempt ?? timer.deadline) : nil
+        return isPromotable || abstains ? min(timer.deadline, suspicion?.nextAttempt ?? timer.deadline) : nil
     }
 
     /// Time has come to `now`. Calling early or often is harmless. Messages that arrived before `now` come first: they may be the
     /// leader's sign of life that keeps this member from campaigning.
     public mutating func wake(_ now: Instant) {
         if !awaitsReconfirmation { counters.droppedProposals += UInt64(held.expire(now)) }
+        if abstains { reviewAbstention(now) }
         if role == .leader {
             wakeLeader(now)
+        } else if abstains {
+            if now >= timer.deadline { reportToVoters(now) }
         } else if isPromotable && now >= timer.deadline {
             timer.restart(now, timeout: configuration.electionTimeout, &random)
             startCampaign(configuration.preVote ? .preElection : .election, now)

@@ -3,7 +3,7 @@ extension RaftNode {
     /// Whether stepping `message` now leaves term, vote, leader, log and commit index as they are, so that nothing follows from it but
     /// messages and ``ReadState``s, and nothing has to be durable first. It may still set off timers later.
     public func isRoutine(_ message: Message) -> Bool {
-        guard message.to == id, message.from != id, message.isWellFormed else { return false }
+        guard message.to == id, message.from != id, message.isWellFormed, !abstains else { return false }
         switch message.kind {
         case .heartbeat:
             return role == .follower && message.term == term && message.from == leader && message.commit <= commit

@@ -42,6 +42,7 @@ extension RaftNode {
     }
 
     private mutating func restore(_ snapshot: Snapshot) throws(RaftError) -> Bool {
+        try checkAgainstCommitted(snapshot.index, term: snapshot.term)
         if snapshot.index <= commit { return false }
         let newCluster = try ClusterConfiguration(snapshot.confState)
         // A snapshot of a cluster without this member is not for it.

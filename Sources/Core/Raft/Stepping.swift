@@ -16,6 +16,7 @@ extension RaftNode {
             counters.malformed += 1
             return
         }
+        if abstains { recordReport(in: message, now) }
         guard admitTerm(of: message, now) else { return }
         switch message.kind {
         case .vote, .preVote: answerVoteRequest(message, now)
@@ -87,6 +88,10 @@ extension RaftNode {
         guard role != .leader, leader == 0 || leader == message.from else {
             counters.conflictingLeader += 1
             return
+        }
+        if abstains, try !mayFollow(message, now) {
+            leader = 0
+            return timer.reset(now)
         }
         if role != .follower { becomeFollower(term: term, leader: message.from, now) }
         leader = message.from

@@ -38,15 +38,31 @@ struct HostileMessageTests {
         repeated.entries = [Entry(term: 1, index: 3), Entry(term: 5, index: 4)]
         try node.step(repeated, now: start)
         var refused = append
-        refused.index = 4
-        refused.logTerm = 4
+        refused.index = 5
+        refused.logTerm = 5
         refused.entries = []
         try node.step(refused, now: start)
         let answers = node.takeEffects().messagesAfterSync
-        #expect(answers.map(\.reject) == [false, true] && answers.map(\.index) == [4, 4], "two equal answers are one")
+        #expect(answers.map(\.reject) == [false, true] && answers.map(\.index) == [4, 5], "two equal answers are one")
         var conflicting = repeated
         conflicting.entries[0].term = 2
         #expect(throws: RaftError.conflictBelowCommit(index: 3, commit: 4)) { try node.step(conflicting, now: start) }
+    }
+
+    /// The committed entry 3 has term 1 here, and the log begins after entry 1.
+    @Test(arguments: [(LogIndex(3), Term(2)), (2, 2), (0, 2), (9, 0)]) func aProbeOrSnapshotShowsAContradiction(
+        index: LogIndex, term: Term
+    )
+        throws
+    {
+        var node = try node(leads: false)
+        let probe = Message(kind: .append, to: 1, from: 2, term: 5, logTerm: term, index: index)
+        #expect(throws: RaftError.conflictBelowCommit(index: index, commit: 3)) { try node.step(probe, now: start) }
+        guard index > 0, term > 0 else { return }
+        let snapshot = Snapshot(index: index, term: term, confState: ConfState(voters: [1, 2, 3]), data: [])
+        #expect(throws: RaftError.conflictBelowCommit(index: index, commit: 3)) {
+            try node.step(Message(kind: .snapshot, to: 1, from: 2, term: 5, snapshot: snapshot), now: start)
+        }
     }
 
     /// Whoever tells of a commit index beyond this log has seen entries acknowledged here that are gone.
