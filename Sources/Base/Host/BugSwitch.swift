@@ -1,4 +1,5 @@
 /// The simulator's seeded bugs that cannot be injected from outside, and so are switches in shipped code. Only the simulator sets one.
 package enum BugSwitch: Sendable {
-    case forgottenVote, oldTermCommit, refusalForcesElection, checkpointsLost, proxySharesTooEarly, proxySharesAcrossUsers
+    case forgottenVote, trustedLogEnd, oldTermCommit, refusalForcesElection, checkpointsLost, proxySharesTooEarly,
+        proxySharesAcrossUsers
 }

@@ -66,8 +66,8 @@ public protocol Disk: AnyObject, Sendable {
 public protocol DiskFile: AnyObject, Sendable {
     var path: String { get }
     func size() throws(DiskError) -> Int
-    /// An offset from which on the file holds only zeros, as far as the system knows without reading it.
-    func endOfData() throws(DiskError) -> Int
+    /// An offset from which the file holds only zeros up to `limit`, as far as the system knows without reading it.
+    func endOfData(before limit: Int) throws(DiskError) -> Int
     /// Bytes read; fewer than asked only at the end of the file.
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(DiskError) -> Int
     /// What the disk holds, whatever the page cache has. Fewer bytes only at the end of the file.
@@ -78,6 +78,8 @@ public protocol DiskFile: AnyObject, Sendable {
     var cachePageSize: Int { get }
     /// Writes all of `bytes`, or throws.
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(DiskError)
+    /// The same, for bytes that the metrics must not count as records.
+    func writeUnmeasured(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(DiskError)
     /// Writes zeros, so that the range's blocks hold data and are not merely allocated.
     func writeZeros(_ range: Range<Int>) throws(DiskError)
     func setSize(_ size: Int) throws(DiskError)
@@ -103,7 +105,10 @@ public protocol DiskFile: AnyObject, Sendable {
 }
 
 extension DiskFile {
-    public func endOfData() throws(DiskError) -> Int { try size() }
+    public func endOfData(before limit: Int) throws(DiskError) -> Int { min(try size(), limit) }
+    public func writeUnmeasured(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(DiskError) {
+        try write(bytes, at: offset)
+    }
     public func storedBytes(_ range: Range<Int>) throws(DiskError) -> [UInt8] { try bytes(range) }
     public func letGo(of range: Range<Int>) {}
     public func adviseRandomAccess() {}

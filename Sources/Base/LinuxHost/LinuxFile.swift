@@ -31,15 +31,15 @@ final class LinuxFile: DiskFile {
 
     func size() throws(DiskError) -> Int { Int(try status().st_size) }
 
-    func endOfData() throws(DiskError) -> Int {
+    func endOfData(before limit: Int) throws(DiskError) -> Int {
         // SEEK_DATA and SEEK_HOLE, which Glibc's module leaves out.
         let (seekData, seekHole): (Int32, Int32) = (3, 4)
         var end: off_t = 0
         while true {
             let start = lseek(descriptor, end, seekData)
-            if start < 0, errno == ENXIO { return Int(end) }
+            if start < 0 && errno == ENXIO || start >= limit { return min(Int(end), limit) }
             let hole = start < 0 ? start : lseek(descriptor, start, seekHole)
-            guard hole > end else { return try size() }
+            guard hole > end else { return min(try size(), limit) }
             end = hole
         }
     }

@@ -25,8 +25,9 @@ struct LaterRecords {
     }
 
     /// The offset of a record that proves that the gap had been synced; nil if a crash can explain everything after it.
-    mutating func proofOfDamage(in segment: OpenSegment, badBlocks: BadBlocks = BadBlocks()) throws(WALError) -> Int? {
-        let limit = try onDisk(segment.path) { () throws(DiskError) in try segment.file.endOfData() }
+    mutating func proofOfDamage(in segment: OpenSegment, before limit: Int, badBlocks: BadBlocks = BadBlocks()) throws(WALError)
+        -> Int?
+    {
         var reader = try SegmentReader(file: segment.file, path: segment.path)
         reader.badBlocks = badBlocks
         var position = try reader.endOfUnreadableRecord(at: gap)

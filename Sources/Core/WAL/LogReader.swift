@@ -78,6 +78,8 @@ struct LogReader: ~Copyable {
 
     /// Where the last good record of the last segment ends; 0 where not even its head is whole.
     private(set) var endOffset = 0
+    /// The end of the records in the segment before the last one, if a crash has kept that from being truncated.
+    private(set) var untruncatedEnd: Int?
     /// The last segment's size when it was opened.
     var lastSegmentSize: Int { current.size }
 
@@ -121,6 +123,7 @@ struct LogReader: ~Copyable {
             self.tail = isBare ? .torn(reason: "segment without a header") : tail
         } else {
             if case .torn(let reason) = tail { throw current.corrupt("\(reason), but more segments follow") }
+            untruncatedEnd = current.offset < current.size ? current.offset : nil
             position += 1
             chain.beginSegment()
             reportAt = LogReader.reportInterval

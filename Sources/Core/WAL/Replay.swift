@@ -12,6 +12,10 @@ public struct Replay: Equatable, Sendable {
     public internal(set) var entries: [Entry] = []
     /// Set when the last record had been cut off by a crash.
     public internal(set) var tornTail: TornTail?
+    /// Set if the end of the log looks as it would after damage to synced records.
+    public internal(set) var doubt: Doubt?
+    /// The last entry that the member has acknowledged lies in this range. Only an only voter records that.
+    public internal(set) var lastAcknowledged: ClosedRange<LogIndex>?
 
     public init() {}
 
@@ -21,7 +25,7 @@ public struct Replay: Equatable, Sendable {
     /// Where the log was cut off.
     public struct TornTail: Equatable, Sendable {
         public var file: String
-        /// The end of the last good record; everything behind it was never synced.
+        /// The end of the last good record.
         public var offset: Int
         public var reason: String
     }
@@ -39,7 +43,7 @@ struct ReplayBuilder {
     private(set) var foundStart = false
     /// The index of the last entry or snapshot written.
     private(set) var lastIndex: LogIndex = 0
-    private var highestEntryTerm: Term = 0
+    private(set) var highestEntryTerm: Term = 0
     private(set) var hasMetadata = false
     /// The term of the entry at the start's index as far as it was read; nil when there is none, as after a leader's snapshot.
     private var termAtStart: Term?

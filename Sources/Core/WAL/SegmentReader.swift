@@ -7,7 +7,7 @@ import Records
 struct SegmentReader: ~Copyable {
     /// Disk sectors are written whole or not at all; etcd's rule for torn writes rests on it.
     static let sectorSize = 512
-    private static let chunkSize = 1 << 20
+    static let chunkSize = 1 << 20
 
     /// What the next bytes of a segment are.
     enum Step {
@@ -33,6 +33,10 @@ struct SegmentReader: ~Copyable {
     /// These read as bytes of 0xff, which look neither like a record nor like unwritten space.
     var badBlocks: BadBlocks
 
+    typealias Patch = (offset: Int, bytes: [UInt8])
+    /// These are read in place of the file's bytes. A later one covers an earlier one.
+    private(set) var patches: [Patch]
+
     /// - Parameter limit: the file counts as ending here.
     init(file: any DiskFile, path: String, limit: Int = .max, chunkSize: Int = Self.chunkSize) throws(WALError) {
         // First, because Swift 6.2 fails to compile a throw after some of a noncopyable struct's references are set,
@@ -41,6 +45,7 @@ struct SegmentReader: ~Copyable {
         self.file = file
         self.path = path
         badBlocks = BadBlocks()
+        patches = []
         buffer = .allocate(byteCount: min(chunkSize, max(size, 16)), alignment: 16)
     }
 
@@ -56,6 +61,11 @@ struct SegmentReader: ~Copyable {
 
     /// `position` is the start of a record.
     mutating func seek(to position: Int) { (offset, frameLength) = (position, 0) }
+
+    mutating func overlay(_ patches: [Patch]) {
+        self.patches = patches
+        buffered = 0..<0
+    }
 
     mutating func next() throws(WALError) -> Step {
         guard offset < size else { return .end }
@@ -148,12 +158,11 @@ struct SegmentReader: ~Copyable {
     }
 
     /// Whether nothing was ever written behind the first sector, which the head of a segment fits into.
-    mutating func isUnused() throws(WALError) -> Bool {
-        var position = SegmentReader.sectorSize
-        while position < size {
-            let end = min(position + SegmentReader.chunkSize, size)
-            guard try isZero(position..<end) else { return false }
-            position = end
+    mutating func isUnused() throws(WALError) -> Bool { try holdsNothing(from: SegmentReader.sectorSize, before: size) }
+
+    mutating func holdsNothing(from start: Int, before limit: Int) throws(WALError) -> Bool {
+        for position in stride(from: start, to: limit, by: SegmentReader.chunkSize) {
+            guard try isZero(position..<min(position + SegmentReader.chunkSize, limit)) else { return false }
         }
         return true
     }
@@ -199,7 +208,7 @@ struct SegmentReader: ~Copyable {
     }
 
     /// A part of the file, borrowed until the next load. The buffer grows to the longest record, which no file exceeds.
-    private mutating func load(_ range: Range<Int>) throws(WALError) -> UnsafeRawBufferPointer {
+    mutating func load(_ range: Range<Int>) throws(WALError) -> UnsafeRawBufferPointer {
         if range.lowerBound < buffered.lowerBound || range.upperBound > buffered.upperBound {
             try fill(from: range.lowerBound, count: range.count)
         }
@@ -221,6 +230,12 @@ struct SegmentReader: ~Copyable {
             position = bad.upperBound
         }
         try read(at: position, into: target[(position - start)...])
+        for (offset, bytes) in patches {
+            let part: Range<Int> = (offset..<offset + bytes.count).clamped(to: range)
+            guard !part.isEmpty else { continue }
+            target[part.lowerBound - start..<part.upperBound - start].copyBytes(
+                from: bytes[part.lowerBound - offset..<part.upperBound - offset])
+        }
         buffered = range
     }
 

@@ -78,6 +78,7 @@ extension WriteAheadLog {
             try file.tryLock(.openFileDescription)
         }
         guard isLocked else { throw .locked(file: path) }
+        try beginTrailer(holding: 0)
         encoder.appendChecksum(to: &buffer)
         encoder.append(.metadata, metadata, to: &buffer)
         encoder.append(.snapshotMarker, SnapshotMarker(), to: &buffer)

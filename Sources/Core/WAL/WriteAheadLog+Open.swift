@@ -12,16 +12,18 @@ extension WriteAheadLog {
     /// - Parameters:
     ///   - start: the snapshot whose state the caller has, or the empty marker for none. See ``snapshotMarkers(_:_:)``.
     ///   - contradiction: returns a reason if other files prove that the log has lost entries. Called before anything is changed.
+    ///   - recordDoubt: has to make ``Replay/doubt`` durable, because the evidence is removed next.
     ///   - progress: called about every MiB and at each segment's end.
     public static func open(
         _ disk: any Disk, _ directory: String, from start: SnapshotMarker, options: Options = Options(),
-        contradiction: (Replay) -> String? = { _ in nil },
+        contradiction: (Replay) -> String? = { _ in nil }, recordDoubt: (Doubt) throws(DiskError) -> Void = { _ in },
         progress: @escaping (ReplayProgress) -> Void = { _ in }
     ) throws(WALError) -> WriteAheadLog {
         let opened = try openSegments(disk, directory, from: start, writable: true)
         do throws(WALError) {
             let built = try build(directory, opened, from: start, progress)
-            if let reason = contradiction(built.builder.replay) { throw .entriesLost(directory: directory, reason: reason) }
+            if let reason = contradiction(built.replay) { throw .entriesLost(directory: directory, reason: reason) }
+            if let doubt = built.replay.doubt { try onDisk { () throws(DiskError) in try recordDoubt(doubt) } }
             return try resume(disk, directory, opened, built, options)
         } catch {
             for segment in opened { segment.file.close() }
@@ -36,7 +38,7 @@ extension WriteAheadLog {
     ) throws(WALError) -> Replay {
         let opened = try openSegments(disk, directory, from: start, writable: false)
         defer { for segment in opened { segment.file.close() } }
-        return try build(directory, opened, from: start, progress).builder.replay
+        return try build(directory, opened, from: start, progress).replay
     }
 
     /// All snapshots the log knows of, oldest first, that are not ahead of its last commit index: those that may be started
@@ -141,9 +143,13 @@ extension WriteAheadLog {
 
     private struct Built {
         var builder: ReplayBuilder
+        /// The builder's, with what the trailer adds.
+        var replay: Replay
+        var trailer: StoredTrailer?
         var checksum: UInt32
         var endOffset: Int
         var lastSegmentSize: Int
+        var untruncatedEnd: Int?
     }
 
     private static func build(
@@ -157,8 +163,9 @@ extension WriteAheadLog {
         guard builder.hasMetadata else {
             throw .corrupt(file: segments[0].path, offset: 0, reason: "no metadata record in this or any later segment")
         }
+        let ending = try LogEnding(of: segments[segments.count - 1], at: reader.endOffset)
         var later = LaterRecords(gap: reader.endOffset, lastIndex: builder.lastIndex, hardState: builder.replay.hardState)
-        if let proof = try later.proofOfDamage(in: segments[segments.count - 1]) {
+        if let proof = try later.proofOfDamage(in: segments[segments.count - 1], before: ending.endOfData) {
             let reason = "a synced record is corrupt: valid records follow at offset \(proof)"
             throw .corrupt(file: path, offset: reader.endOffset, reason: reason)
         }
@@ -169,20 +176,41 @@ extension WriteAheadLog {
         if case .torn(let reason) = reader.tail {
             builder.markTorn(Replay.TornTail(file: path, offset: reader.endOffset, reason: reason))
         }
+        var replay: Replay = builder.replay
+        replay.hardState = ending.completing(replay.hardState, highestEntryTerm: builder.highestEntryTerm)
+        replay.doubt = try ending.doubt(isTorn: replay.tornTail != nil, term: replay.hardState.term)
+        replay.lastAcknowledged = ending.trailer?.lastAcknowledged
         return Built(
-            builder: builder, checksum: reader.checksum, endOffset: reader.endOffset,
-            lastSegmentSize: reader.lastSegmentSize)
+            builder: builder, replay: replay, trailer: ending.trailer, checksum: reader.checksum, endOffset: reader.endOffset,
+            lastSegmentSize: reader.lastSegmentSize, untruncatedEnd: reader.untruncatedEnd)
     }
 
     private static func resume(
         _ disk: any Disk, _ directory: String, _ segments: [OpenSegment], _ built: Built, _ options: Options
     ) throws(WALError) -> WriteAheadLog {
-        let replay = built.builder.replay
+        let replay = built.replay
         let last = segments[segments.count - 1]
         // Of a segment that does not even have its head there is nothing to keep.
         let isBare = built.endOffset == 0
         if replay.tornTail != nil, !isBare { try keepBrokenCopy(disk, directory, of: last, size: built.lastSegmentSize) }
-        try settle(last, end: built.endOffset, size: isBare ? options.segmentSize : built.lastSegmentSize)
+        if let end = built.untruncatedEnd { try segments[segments.count - 2].finish(at: end) }
+        let size: Int = isBare || options.keepsTrailer ? options.fileSize(holding: built.endOffset) : built.lastSegmentSize
+        var trailer: SegmentTrailer?
+        var state = SyncState(term: replay.hardState.term, vote: replay.hardState.vote)
+        if let recorded = built.trailer?.newest.state {
+            state.leader = recorded.term == state.term ? recorded.leader : 0
+            state.isComplete = recorded.isComplete
+        }
+        if options.keepsTrailer {
+            trailer = SegmentTrailer(
+                fileSize: size, lastIndex: built.builder.lastIndex, previousSegment: built.trailer?.previousSegment)
+            try trailer?.addRecords(of: last, before: built.endOffset)
+        }
+        try settle(last, end: built.endOffset, size: size)
+        try onDisk(last.path) { () throws(DiskError) in
+            try trailer?.write(state, end: built.endOffset, lastIndex: built.builder.lastIndex, to: last.file)
+            try last.file.syncData()
+        }
         try removeLeftovers(disk, directory)
         // An earlier life may have ended between a new name and the sync of its directory.
         try onDisk { () throws(DiskError) in
@@ -193,7 +221,15 @@ extension WriteAheadLog {
             disk: disk, directory: directory, metadata: replay.metadata, options: options, segments: segments,
             tailOffset: built.endOffset, encoder: RecordEncoder(checksum: built.checksum), hardState: replay.hardState,
             lastIndex: built.builder.lastIndex, replay: replay)
-        if isBare { try log.writeHead() }
+        log.trailer = trailer
+        log.copiesTail = state.isComplete
+        log.note(leader: state.leader, of: state.term)
+        if isBare {
+            try log.writeHead()
+        } else {
+            if replay.hardState != built.builder.replay.hardState { try log.append(replay.hardState, [], sync: false) }
+            try log.syncTail()
+        }
         return log
     }
 
@@ -223,7 +259,7 @@ extension WriteAheadLog {
         }
     }
 
-    /// Makes the records that were read durable, and everything behind them zero again.
+    /// Writes the records that were read again, and makes everything behind them zero. The caller syncs.
     ///
     /// What was read need not be on the disk. After a sync that failed the kernel keeps showing what it could not write, and the next
     /// sync succeeds without writing it. So the end of the log is written again, as much as one life leaves unsynced; all before it was
@@ -237,7 +273,6 @@ extension WriteAheadLog {
                 try segment.file.preallocate(size)
             }
             try tail.withBytes { (bytes) throws(DiskError) in try segment.file.write(bytes, at: end - bytes.count) }
-            try segment.file.syncData()
         }
     }
 

@@ -37,6 +37,17 @@ public struct SegmentPreparation: Sendable {
     }
 }
 
+extension OpenSegment {
+    /// Truncates it to its records.
+    func finish(at end: Int, syncs: Bool = true) throws(WALError) {
+        try onDisk(path) { () throws(DiskError) in
+            guard try file.size() > end else { return }
+            try file.setSize(end)
+            if syncs { try file.syncData() }
+        }
+    }
+}
+
 extension WriteAheadLog {
     /// The segment is half full, and nobody has begun to prepare the next one.
     public var needsNextSegment: Bool {
@@ -100,31 +111,31 @@ extension WriteAheadLog {
 
     // MARK: Cutting
 
-    /// Ends the segment and starts the next one, which gets its name only once its head is durable.
-    mutating func cut() throws(WALError) {
-        try flush()
-        let end = tailOffset
-        try onTail { (file) throws(DiskError) in if try file.size() > end { try file.setSize(end) } }
-        hasUnsynced = true
+    /// Ends the segment and starts the next one, which gets its name only once its head is durable. The old one keeps its trailer until
+    /// then.
+    mutating func cut(holding bytes: Int = 0) throws(WALError) {
         try syncTail()
+        let finished: OpenSegment = segments[segments.count - 1]
+        let end = tailOffset
         do throws(WALError) {
             let prepared = try takeNextSegment()
             let name = SegmentName(sequence: segments[segments.count - 1].name.sequence + 1, firstIndex: lastIndex + 1)
             let path = "\(directory)/\(name)"
             segments.append(OpenSegment(name: name, path: path, file: prepared.file))
-            try writeHead()
+            try writeHead(holding: bytes)
             try onDisk { [disk, directory] () throws(DiskError) in
                 try disk.rename(prepared.path, to: path)
                 try disk.syncDirectory(directory)
             }
+            try finished.finish(at: end, syncs: options.syncs)
         } catch {
             failure = failure ?? error
             throw error
         }
     }
 
-    mutating func writeHead() throws(WALError) {
-        (tailOffset, zeroedEnd) = (0, 0)
+    mutating func writeHead(holding bytes: Int = 0) throws(WALError) {
+        try beginTrailer(holding: bytes)
         encoder.appendChecksum(to: &buffer)
         encoder.append(.metadata, metadata, to: &buffer)
         if hardState != HardState() { encoder.append(.hardState, hardState, to: &buffer) }
@@ -143,7 +154,7 @@ extension WriteAheadLog {
     private mutating func makePreparation() -> SegmentPreparation {
         let path = "\(directory)/\(preparations).tmp"
         preparations += 1
-        return SegmentPreparation(disk: disk, path: path, size: options.segmentSize)
+        return SegmentPreparation(disk: disk, path: path, size: options.fileSize())
     }
 
     mutating func discardNextSegment() {

@@ -16,10 +16,20 @@ public struct WriteAheadLog: ~Copyable {
         public var syncs: Bool
         /// Bytes after the tail that are filled with zeros at a time, which makes small syncs cheaper.
         public var zeroedAhead: Int = 0
+        /// The last segment gets a ``SegmentTrailer``, which lengthens its file by ``trailerSpace``.
+        public var keepsTrailer: Bool = false
+
+        /// Includes a page of zeros, which ends the records for every reader.
+        public static let trailerSpace: Int = SegmentTrailer.size + pageSize
 
         public init(segmentSize: Int = 64_000_000, syncs: Bool = true) {
             self.segmentSize = segmentSize
             self.syncs = syncs
+        }
+
+        /// - Parameter bytes: of records that have to fit, even if they exceed the segment's size.
+        func fileSize(holding bytes: Int = 0) -> Int {
+            keepsTrailer ? (max(segmentSize, bytes) + pageSize - 1) / pageSize * pageSize + Self.trailerSpace : segmentSize
         }
     }
 
@@ -57,7 +67,7 @@ public struct WriteAheadLog: ~Copyable {
     var hasUnsynced = false
     /// Bytes written since the last sync.
     private var unsyncedBytes = 0
-    private var hasUnsyncedEntries = false
+    private(set) var hasUnsyncedEntries = false
     /// The last record is a hard state that follows unsynced entries, or changes the term or vote. ``LaterRecords`` relies on a sync before
     /// anything else is written; Raft asks for that sync anyway.
     private var owesSync = false
@@ -65,6 +75,10 @@ public struct WriteAheadLog: ~Copyable {
     var hardState: HardState
     /// The index of the last entry or snapshot written.
     public internal(set) var lastIndex: LogIndex
+    var trailer: SegmentTrailer?
+    /// See ``setCopiesTail(_:)``.
+    var copiesTail: Bool = false
+    var lastLeader: (id: MemberID, term: Term) = (0, 0)
     var nextSegment: PreparedSegment?
     var isPreparing = false
     var preparations: UInt64 = 0
@@ -107,14 +121,18 @@ public struct WriteAheadLog: ~Copyable {
     public mutating func append(_ state: HardState?, _ entries: [Entry], sync: Bool) throws(WALError) -> Appended {
         try checkUsable()
         if owesSync { try syncTail() }
+        try makeSpace(for: entries.spaceInLog)
         let before = buffer.count
-        for entry in entries { encoder.append(entry, to: &buffer) }
+        let state: HardState? = state == HardState() ? nil : state
+        encodeBatch { encoder, buffer in
+            for entry in entries { encoder.append(entry, to: &buffer) }
+            if let state { encoder.append(.hardState, state, to: &buffer) }
+        }
         if let last = entries.last {
             lastIndex = last.index
             hasUnsyncedEntries = true
         }
-        if let state, state != HardState() {
-            encoder.append(.hardState, state, to: &buffer)
+        if let state {
             owesSync = hasUnsyncedEntries || state.term != hardState.term || state.vote != hardState.vote
             hardState = state
         }
@@ -127,8 +145,9 @@ public struct WriteAheadLog: ~Copyable {
         precondition(marker.confState != nil || marker.index == 0, "etcd 3.5 needs the conf state in every snapshot record")
         try checkUsable()
         if owesSync { try syncTail() }
+        try makeSpace(for: marker.encoded().count)
         let before = buffer.count
-        encoder.append(.snapshotMarker, marker, to: &buffer)
+        encodeBatch { encoder, buffer in encoder.append(.snapshotMarker, marker, to: &buffer) }
         lastIndex = max(lastIndex, marker.index)
         return try finishAppend(from: before, sync: true)
     }
@@ -216,6 +235,7 @@ public struct WriteAheadLog: ~Copyable {
         let tail = segments[segments.count - 1]
         do throws(WALError) {
             try buffer.withBytes { (bytes) throws(WALError) in
+                trailer?.add(UnsafeRawBufferPointer(rebasing: bytes[part]), at: offset)
                 try onDisk(tail.path) { () throws(DiskError) in
                     try tail.file.write(UnsafeRawBufferPointer(rebasing: bytes[part]), at: offset)
                 }
@@ -244,8 +264,14 @@ public struct WriteAheadLog: ~Copyable {
 
     mutating func syncTail() throws(WALError) {
         try flush()
-        if hasUnsynced { try syncWritten() }
+        if hasUnsynced {
+            try writeTrailer()
+            try syncWritten()
+        }
         (hasUnsyncedEntries, owesSync, syncedOffset) = (false, false, tailOffset)
+        guard endsOnSectorBoundary else { return }
+        encoder.append(.hardState, hardState, to: &buffer)
+        try syncTail()
     }
 
     private mutating func syncWritten() throws(WALError) {

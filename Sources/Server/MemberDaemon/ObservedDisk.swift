@@ -91,7 +91,7 @@ private final class ObservedFile: DiskFile {
 
     var path: String { file.path }
     func size() throws(DiskError) -> Int { try file.size() }
-    func endOfData() throws(DiskError) -> Int { try file.endOfData() }
+    func endOfData(before limit: Int) throws(DiskError) -> Int { try file.endOfData(before: limit) }
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(DiskError) -> Int {
         try file.read(at: offset, into: buffer)
     }
@@ -104,6 +104,7 @@ private final class ObservedFile: DiskFile {
     }
     /// Not measured: the metrics count records, as etcd's do.
     func writeZeros(_ range: Range<Int>) throws(DiskError) { try file.writeZeros(range) }
+    func writeUnmeasured(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(DiskError) { try file.write(bytes, at: offset) }
     func setSize(_ size: Int) throws(DiskError) { try file.setSize(size) }
     func preallocate(_ size: Int) throws(DiskError) { try file.preallocate(size) }
     func syncData() throws(DiskError) {

@@ -62,6 +62,7 @@ import Testing
     static let options = {
         var options = WriteAheadLog.Options(segmentSize: 6_000)
         options.zeroedAhead = 8 << 10
+        options.keepsTrailer = true
         return options
     }()
 
@@ -160,7 +161,12 @@ import Testing
             return
         }
         let found = log.takeReplay()!
-        let position = workload.contents.lastIndex(of: Content(found))
+        // A later term follows from its entries or from the trailer, even if its hard state is torn off.
+        let position = workload.contents.lastIndex {
+            $0 == Content(found)
+                || $0.entries == found.entries && $0.hardState.commit == found.hardState.commit
+                    && $0.hardState.term < found.hardState.term
+        }
         #expect(
             position ?? -1 >= workload.durable, "\(place): found \(String(describing: position)), durable \(workload.durable)")
         #expect(found.metadata == metadata)

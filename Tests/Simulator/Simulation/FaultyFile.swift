@@ -39,8 +39,8 @@ final class FaultyFile: DiskFile {
         try call(.size, "stat") { (state) throws(DiskError) in state.files[inode]!.live.size }
     }
 
-    func endOfData() throws(DiskError) -> Int {
-        try call(.size, "lseek") { (state) throws(DiskError) in state.files[inode]!.live.endOfData }
+    func endOfData(before limit: Int) throws(DiskError) -> Int {
+        try call(.size, "lseek") { (state) throws(DiskError) in state.files[inode]!.live.endOfData(before: limit) }
     }
 
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(DiskError) -> Int {

@@ -17,7 +17,11 @@ struct FileImage: Sendable {
         }
     }
 
-    var endOfData: Int { min(size, chunks.lastIndex { $0 != nil }.map { ($0 + 1) * Self.chunkSize } ?? 0) }
+    func endOfData(before limit: Int) -> Int {
+        let end: Int = min(size, limit)
+        let last: Int? = chunks.prefix((end + Self.chunkSize - 1) / Self.chunkSize).lastIndex { $0 != nil }
+        return min(end, last.map { ($0 + 1) * Self.chunkSize } ?? 0)
+    }
 
     /// Bytes read; fewer than asked only at the end of the file.
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int {

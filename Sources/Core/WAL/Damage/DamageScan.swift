@@ -28,7 +28,9 @@ public struct DamageScan {
             let file: any DiskFile = try onDisk { () throws(DiskError) in try disk.open(path, .readOnly) }
             defer { file.close() }
             file.adviseRandomAccess()
-            try read(OpenSegment(name: name, path: path, file: file), bad, isLast: name == names.last)
+            let segment = OpenSegment(name: name, path: path, file: file)
+            try read(segment, bad, isLast: name == names.last)
+            if name == names.last { records.lastAcknowledged = try StoredTrailer(of: segment)?.lastAcknowledged }
         }
     }
 
@@ -74,7 +76,7 @@ public struct DamageScan {
         var later = LaterRecords(gap: reader.offset, lastIndex: records.lastIndex, hardState: records.hardState)
         let next: Int? =
             try isLast
-            ? later.proofOfDamage(in: segment, badBlocks: reader.badBlocks)
+            ? later.proofOfDamage(in: segment, before: reader.size, badBlocks: reader.badBlocks)
             : reader.findRecord(from: reader.offset, before: reader.size)?.offset
         if next != nil || isLast && records.lastIndex < syncedThrough { throw reader.corrupt("synced records are missing") }
     }

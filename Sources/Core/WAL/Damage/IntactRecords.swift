@@ -21,6 +21,10 @@ public struct IntactRecords {
     init(after start: LogIndex) { self.start = start }
 
     var hardState: HardState { replay.hardState }
+    var lastAcknowledged: ClosedRange<LogIndex>? {
+        get { replay.lastAcknowledged }
+        set { replay.lastAcknowledged = newValue }
+    }
 
     mutating func skipGap() { (hasEntryAfterGap, hasHardStateAfterGap) = (false, false) }
 

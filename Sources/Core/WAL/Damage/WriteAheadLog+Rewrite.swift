@@ -15,9 +15,12 @@ extension WriteAheadLog {
         _ disk: any Disk, _ directory: String, from marker: SnapshotMarker, _ replay: Replay, damage: [FileDamage],
         segmentSize: Int
     ) throws(WALError) {
+        var options = Options(segmentSize: segmentSize)
+        options.keepsTrailer = replay.doubt != nil
         var log = WriteAheadLog(
-            disk: disk, directory: directory, metadata: replay.metadata, options: Options(segmentSize: segmentSize), segments: [],
+            disk: disk, directory: directory, metadata: replay.metadata, options: options, segments: [],
             tailOffset: 0, encoder: RecordEncoder(checksum: 0), hardState: replay.hardState)
+        if case .entries(let leader)? = replay.doubt { log.note(leader: leader, of: replay.hardState.term) }
         let prepared: PreparedSegment = try log.takeNextSegment()
         try log.replaceSegments(with: prepared, marker, replay.entries, damage)
     }
@@ -63,8 +66,10 @@ extension WriteAheadLog {
     }
 
     private mutating func writeWholeLog(_ marker: SnapshotMarker, _ entries: [Entry]) throws(WALError) {
-        (tailOffset, zeroedEnd, encoder) = (0, 0, RecordEncoder(checksum: 0))
+        trailer = nil
+        encoder = RecordEncoder(checksum: 0)
         lastIndex = entries.last?.index ?? marker.index
+        try beginTrailer(holding: marker.encoded().count + entries.spaceInLog)
         // A crash may have torn off the hard state that followed the entries of a new term.
         if case let term = entries.last?.term ?? marker.term, term > hardState.term {
             (hardState.term, hardState.vote) = (term, 0)
