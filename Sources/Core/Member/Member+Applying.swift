@@ -107,6 +107,7 @@ extension Member {
     private func finished(_ request: OwnRequest, _ reply: ApplyReply) {
         switch request {
         case .publish:
+            raft.ownProposalWasApplied()
             membership.published()
             progress.published()
             integrity.compareAtLastCheckpoint(integrityContext)

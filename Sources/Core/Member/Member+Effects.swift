@@ -17,6 +17,7 @@ extension Member {
     /// Messages that need not wait for the disk leave first. Then committed entries are applied, the log is written and synced, and the messages
     /// that waited leave. An entry that is written here is applied in a later round: raft hands it out only once it is durable.
     private func carryOut(_ effects: Effects, now: Instant) throws(MemberFailure) {
+        try protectLogTail()
         let changesMembership = effects.committed.contains { $0.kind != .normal }
         let sentAt = effects.mustSync ? leadership.timing?.now() : nil
         if !changesMembership { send(effects.messages, now: now) }

@@ -20,7 +20,8 @@ extension Member {
             pendingProposals: waiting.count + ownProposals.count, isLeaving: stopPreparation != nil)
         (status.lastIndex, status.lastTerm) = (raft.lastIndex, raft.term(at: raft.lastIndex) ?? 0)
         (status.oldPageDemand, status.isAtSizeLimit) = (oldPageDemand, fileSizeLimit.isRefusing)
-        status.forks = forks.forks
+        status.forks = isContradicted ? [Fork(contradicted: settings.memberID)] : forks.forks
+        status.abstention = abstention?.text(awaiting: raft.awaitedVoters, members: machine.membership.members)
         status.progress = progress
         status.clocks = clocks
         status.pageCommitBegan = pageFile.began

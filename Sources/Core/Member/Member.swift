@@ -63,6 +63,10 @@ public final class Member {
     /// Requests for this member's history that wait for a read index.
     var historyRequests: Set<ReplyAddress> = []
     var yield: Yield?
+    /// See ``ContradictionRecord``.
+    var isContradicted: Bool
+    var abstention: AbstentionRecord?
+    var hasReportedAbstention: Bool = false
     var deferredNoSpace: DeferredNoSpace = DeferredNoSpace()
     var noSpaceClearing: NoSpaceClearing = NoSpaceClearing()
     var progress: ProgressEvidence
@@ -103,6 +107,8 @@ public final class Member {
         membership = MembershipCoordinator(settings, hasJoined: opened.hasJoined, now: now)
         leadership = Leadership(settings, now: now)
         forks = ForkDetector(settings)
+        isContradicted = opened.isContradicted
+        abstention = opened.abstention
         progress = ProgressEvidence(startingAt: now)
         leases = LeaseDuties(settings, restoredCheckpoints: machine.takeStoredCheckpoints(lastIndex: lastIndex))
         compactor = Compactor(settings, now: now)
@@ -122,6 +128,7 @@ public final class Member {
         } catch {
             throw .raft(error)
         }
+        if isContradicted { raft.commitWholeLog() }
         log = opened.log
         if needsVerification { perform(integrity.beginVerification()) }
     }
@@ -157,6 +164,7 @@ public final class Member {
         gatherEvidence(now: now)
         askForReadIndex(now)
         try carryOutEffects(now: now)
+        try reviewAbstention()
         beginHistoryChecks(now: now)
         answerRenewals(now: now)
         answerTransfers(now: now)
@@ -176,7 +184,7 @@ public final class Member {
     func step(_ messages: [Raft.Message], now: Instant) throws(MemberFailure) {
         for message in messages where isOfSameHistory(message, now: now) {
             leadership.received(message)
-            do throws(RaftError) { try raft.step(message, now: now) } catch { throw .raft(error) }
+            do throws(RaftError) { try raft.step(message, now: now) } catch { try keepData(after: error) }
             if message.kind == .heartbeat { surveyLinks(for: message, now: now) }
         }
     }
@@ -196,7 +204,7 @@ public final class Member {
         case .response(let call, let answer, _) where call.caller == .defragmentation: autoDefragmentation.handle(answer)
         case .response(let call, let answer, _) where call.caller == .deferredNoSpace: deferredNoSpace.handle(answer)
         case .response(let call, let answer, let seconds):
-            if case .history(let check) = call.caller { return takeHistory(answer, check: check, now: now) }
+            if case .history(let check) = call.caller { return try takeHistory(answer, check: check, now: now) }
             if case .headroom(let voter) = call.caller { return noSpaceClearing.handle(answer, from: voter, now: now) }
             membership.handle(answer, to: call, unixSeconds: seconds, status, &raft, now: now, &output)
         }

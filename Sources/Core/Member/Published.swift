@@ -65,6 +65,8 @@ public struct MemberStatus: Sendable {
     public var differences: [DataDifference] = []
     /// Peers with this cluster's ID that continue another log.
     public var forks: [Fork] = []
+    /// Why this member does not vote, and what ends that; nil if it votes.
+    public var abstention: String?
     public var counts: AppliedCounts
     /// See ``hold``.
     var startupHold: ServiceHold?

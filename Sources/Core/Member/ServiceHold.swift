@@ -14,6 +14,8 @@ public enum ServiceHold: Equatable, Sendable {
     case damaged
     /// It has yielded to its cluster, and is about to stop.
     case forked
+    /// See ``ContradictionRecord``.
+    case contradicted
 
     public var reason: String {
         switch self {
@@ -24,6 +26,7 @@ public enum ServiceHold: Equatable, Sendable {
         case .disputed: "this member's data differs from another member's, and there is no majority for either"
         case .damaged: "this member's data is corrupt"
         case .forked: "this member's history differs from its cluster's"
+        case .contradicted: "this member keeps acknowledged writes that its cluster has lost"
         }
     }
 
@@ -34,7 +37,7 @@ public enum ServiceHold: Equatable, Sendable {
         // What an operator needs in order to decide a dispute.
         case .maintenanceHashKV, .maintenanceHash, .maintenanceSnapshot, .maintenanceAlarm, .maintenanceMoveLeader, .authenticate,
             .clusterMemberAdd, .clusterMemberRemove, .clusterMemberPromote, .clusterMemberReplace, .activity:
-            self != .disputed
+            self != .disputed && self != .contradicted
         default: true
         }
     }

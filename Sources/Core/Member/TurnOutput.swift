@@ -145,6 +145,11 @@ public enum MemberEvent: Sendable {
     case forkFound(Fork)
     /// The peer has gone, has been removed, or shares this member's history again.
     case forkEnded(Fork)
+    /// See ``AbstentionRecord``.
+    case abstentionBegan
+    case abstentionEnded
+    /// See ``ContradictionRecord``.
+    case contradicted(index: LogIndex)
     case repairBegan
     /// Another member's data has taken the place of this one's, as of the same entry.
     case dataReplaced(index: LogIndex)

@@ -16,16 +16,15 @@ public struct RebuildPlan: Equatable {
     /// The other members that respond.
     public let participants: [MemberRecord]
     public let absent: [MemberRecord]
-    /// The participants intersect every quorum. The newest of their logs then has every acknowledged write, and the absent members
-    /// cannot go on alone.
-    public let blocksEveryQuorum: Bool
+    /// Every quorum includes a participant that has forgotten nothing, so the newest of their logs has every acknowledged write.
+    public let hasEveryWrite: Bool
     public let highestRevision: Int64
     /// See ``Suspension/overrides``.
     public let overrides: [String]
 
     /// For a recovery; 0 if no acknowledged write is lost. Each overridden attempt may have raised the revision too.
     public var revisionBump: Int64 {
-        blocksEveryQuorum && overrides.isEmpty ? 0 : Self.revisionStep * Int64(overrides.count + 1)
+        hasEveryWrite && overrides.isEmpty ? 0 : Self.revisionStep * Int64(overrides.count + 1)
     }
 
     /// More than a cluster writes in eleven days at a million writes a second.
@@ -66,7 +65,8 @@ public struct RebuildPlan: Equatable {
             $0.overrides + (survey.report(of: $0.initiator.id) == nil ? [$0.id] : [])
         }
         overrides = Set(attempts).sorted()
-        blocksEveryQuorum = Self.intersectsEveryQuorum(of: newest.voterSets) { survey.report(of: $0) != nil }
+        let blocksEveryQuorum: Bool = Self.intersectsEveryQuorum(of: newest.voterSets) { survey.report(of: $0) != nil }
+        hasEveryWrite = Self.intersectsEveryQuorum(of: newest.voterSets) { survey.report(of: $0)?.abstains == false }
         let voters: [MemberRecord] = absent.filter { member in newest.voterSets.contains { $0.contains(member.id) } }
         guard case .recover(let lost) = kind else {
             guard !own.isLearner else { throw RebuildError("\(own.label) is a learner: run this on a voter's host") }
@@ -141,7 +141,9 @@ public struct RebuildPlan: Equatable {
                 "the cluster needs no recovery: \(survey.label(report.member)) reports that \(survey.label(report.leader)) leads it",
                 isTemporary: true)
         }
-        let able: [MemberID] = reports.filter { report in
+        // A member that abstains votes again once it has heard from all voters.
+        let isAnyAbsent: Bool = survey.newest.voterSets.joined().contains { survey.report(of: $0) == nil }
+        let able: [MemberID] = reports.filter { !($0.abstains && isAnyAbsent) }.filter { report in
             report.suspension.map { survey.report(of: $0.initiator.id) != nil && $0.initiator.id != survey.own.member } ?? true
         }.map(\.member)
         guard survey.newest.voterSets.allSatisfy({ $0.count(where: able.contains) > $0.count / 2 }) else { return }

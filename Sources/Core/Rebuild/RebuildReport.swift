@@ -25,6 +25,8 @@ public struct RebuildReport: Equatable, Sendable {
     public var members: [MemberRecord]
     /// The voters as of the commit index, and after each later change in the log.
     public var voterSets: [[MemberID]]
+    /// Its log may lack entries that it has acknowledged.
+    public var abstains: Bool = false
     public var suspension: Suspension?
     public var record: RebuildRecord?
     /// Random for each process, to distinguish a member from its clone. Empty from a stopped member, and from earlier releases.
@@ -36,6 +38,7 @@ public struct RebuildReport: Equatable, Sendable {
         (cluster, member, isRunning, leader) = (status.clusterID, status.memberID, true, status.leader)
         (lastTerm, lastIndex, revision) = (status.lastTerm, status.lastIndex, published.view.currentRevision)
         members = status.membership.members
+        abstains = status.abstention != nil
         voterSets = [members.filter { !$0.isLearner }.map(\.id)]
     }
 
@@ -49,6 +52,7 @@ public struct RebuildReport: Equatable, Sendable {
             let log = try SoundLog(directory, on: disk)
             (cluster, member, isRunning, lastTerm, lastIndex) = (log.clusterID, log.memberID, false, log.lastTerm, log.lastIndex)
             (members, voterSets) = (log.members, log.voterSets)
+            abstains = try log.mayHaveLostRecords || AbstentionRecord.read(disk, directory) != nil
             try read(file.beginRead())
         } catch let error as PageFileError where error.reason == .lockedByAnotherProcess {
             throw RebuildError("the member on this host is starting or stopping, or is etcd", isTemporary: true)
@@ -91,6 +95,7 @@ extension RebuildReport {
         (self.lastTerm, self.lastIndex, self.revision) = (lastTerm, lastIndex, revision)
         (self.members, self.voterSets, instance) = (members, voterSets, json["instance"]?.string ?? "")
         (suspension, record) = (json["suspension"].flatMap(Suspension.init), json["record"].flatMap(RebuildRecord.init))
+        abstains = json["abstains"]?.bool ?? false
         // An unreadable suspension must not pass for none.
         guard (suspension == nil) == (json["suspension"] == nil) else { return nil }
     }
@@ -101,6 +106,7 @@ extension RebuildReport {
             "lastTerm": .integer(lastTerm), "lastIndex": .integer(lastIndex), "revision": .integer(UInt64(clamping: revision)),
             "members": .array(members.map(JSON.member)), "voterSets": .array(voterSets.map(JSON.ids)),
             "suspension": suspension?.json, "record": record?.json, "instance": .string(instance),
+            "abstains": abstains ? .bool(true) : nil,
         ])
     }
 }

@@ -90,11 +90,7 @@ private struct Stored {
 
     var isReliable: Bool { membership.clusterVersion.map { $0 >= ClusterVersion(3, 7) } ?? false }
 
-    var confState: ConfState {
-        ConfState(
-            voters: membership.members.filter { !$0.isLearner }.map(\.id),
-            learners: membership.members.filter(\.isLearner).map(\.id))
-    }
+    var confState: ConfState { membership.confState }
 
     /// Checks the members against Raft's configuration, with the changes among `entries`.
     func require(_ start: ConfState, after entries: [Entry]) throws {

@@ -21,6 +21,10 @@ public enum SmallBuckets {
             ?? 0
     }
 
+    public static func hasConfState(_ state: ConfState, _ pages: ReadTransaction) throws -> Bool {
+        try pages.bucket(BucketName.meta.name)?.value(MetaKey.confState)?.elementsEqual(state.metaJSON) ?? false
+    }
+
     /// A counter: an index, a term or a revision. None gets near the limit, and counting on from above it could overflow.
     public static func number(_ bytes: UnsafeRawBufferPointer?) throws(DecodeError) -> UInt64 {
         guard let bytes else { return 0 }
@@ -57,6 +61,10 @@ public enum SmallBuckets {
 }
 
 extension MembershipRecord {
+    public var confState: ConfState {
+        ConfState(voters: members.filter { !$0.isLearner }.map(\.id), learners: members.filter(\.isLearner).map(\.id))
+    }
+
     public init(storedIn pages: ReadTransaction) throws {
         self.init(
             members: try SmallBuckets.members(pages), removed: try SmallBuckets.removedMembers(pages),

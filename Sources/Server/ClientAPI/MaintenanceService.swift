@@ -57,6 +57,7 @@ final class MaintenanceService {
         if let hold = status.hold, hold != .catchingUp { response.errors.append(hold.reason) }
         for alarm in status.alarms { response.errors.append(alarm.text) }
         for difference in status.differences where difference.verdict != .alarm { response.errors.append(difference.text) }
+        if let text = status.abstention { response.errors.append(text) }
         response.errors += status.forks.map(\.text)
         if let text = status.counts.textOfV2Writes { response.errors.append(text) }
         if limits.behavesAsMinor >= 6 {

@@ -66,6 +66,7 @@ struct DirectoryOpener {
             settings: settings, disk: disk, directory: directory, initialMembers: first.founders,
             salt: SystemRandom.number())
         opening.foundedCluster = MemberIdentity.clusterID(members: first.founders.map(\.id))
+        opening.formerPeers = first.hasRunBefore ? first.remotes : nil
         opening.recordedIdentity = configuration.recorded?.identity
         opening.pageFileOptions.commitMeter = commitMeter
         opening.pageFileOptions.yieldProcessor = { sched_yield() }
@@ -201,10 +202,14 @@ struct DirectoryOpener {
             }
         case .logEndLost(let last, let applied):
             log.error(
-                "the write-ahead log is truncated; continuing from the page file, without any later writes",
+                "the write-ahead log is truncated; continuing from the page file at a raised revision, without any later writes",
                 ["last-index": .int(last), "applied-index": .int(applied)])
         case .tornTail(let file, let offset):
             log.warn("removed a WAL record torn by a crash", ["file": .string(file), "offset": .int(offset)])
+        case .logRepaired(let damage):
+            log.warn(
+                "restored WAL records from their second copy; unless the power has failed, check the disk",
+                ["file": .string(damage.path), "offset": .int(damage.offset)])
         case .logRewritten(let damage):
             for found in damage { log.note(found) }
             metrics.server.automaticRepairs.labelled("rewritten").increment()

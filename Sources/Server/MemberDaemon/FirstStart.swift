@@ -20,6 +20,8 @@ struct FirstStart {
     var remotes: [MemberRecord] = []
     /// The version of the cluster that is joined, where it decides.
     var behavesAs: ClusterVersion?
+    /// It has lost its data.
+    var hasRunBefore: Bool = false
 }
 
 /// Bootstraps or joins a cluster for a member that has no data yet.
@@ -160,14 +162,15 @@ struct ClusterEntry {
     }
 
     private func join(_ running: RunningCluster, as own: MemberRecord, _ network: PeerNetwork) throws -> FirstStart {
-        try check(own, isNewTo: running, network)
+        let hasRunBefore: Bool = try hasRun(own, in: running, network)
         let follows = configuration.compatibilityVersion == .automatic
         let wanted = try ClusterVersion(parsing: configuration.compatibilityVersion.etcdVersion)
         let version = try Bootstrap.version(
             answers: network.versions(of: running.members.filter { $0.id != own.id }),
             wanted: follows ? nil : wanted)
         return FirstStart(
-            memberID: own.id, clusterID: running.id, remotes: running.members, behavesAs: follows ? version : nil)
+            memberID: own.id, clusterID: running.id, remotes: running.members, behavesAs: follows ? version : nil,
+            hasRunBefore: hasRunBefore)
     }
 
     private func own(in members: [MemberRecord]) throws(ConfigurationError) -> MemberRecord {
@@ -178,14 +181,15 @@ struct ClusterEntry {
     }
 
     /// Nobody takes the place of a member that runs, nor of one that goes by another name.
-    private func check(_ own: MemberRecord, isNewTo running: RunningCluster, _ network: PeerNetwork) throws(BootstrapRefusal) {
+    private func hasRun(_ own: MemberRecord, in running: RunningCluster, _ network: PeerNetwork) throws(BootstrapRefusal) -> Bool
+    {
         // This process listens there already, and says that there is no member yet.
         let answers = network.runningCluster(own.peerURLs, isFounding: true)?.id == running.id
-        guard try Bootstrap.check(own, isFreeIn: running, isAnswered: answers) == .lostItsData else { return }
+        guard try Bootstrap.check(own, isFreeIn: running, isAnswered: answers) == .lostItsData else { return false }
         log.warn(
-            "this member has run before, but its data directory is empty: writes whose quorum depended on it may be lost; "
-                + "remove it from the cluster and add it again",
+            "this member has run before, but its data directory is empty; is its disk mounted?",
             ["local-member-id": .id(own.id), "data-dir": .string(configuration.dataDirectory)])
+        return true
     }
 
     /// Where the other members are found, in ascending order.

@@ -130,6 +130,18 @@ final class MemberEventLog: Sendable {
                 ["path": .string(path), "index": .int(index), "repeated": .uint(leftOut)])
         case .dataCompared(let comparison): note(comparison)
         case .dataVerification(let result): VerificationLog(log: log, member: settings.memberID).note(result)
+        case .abstentionBegan:
+            log.warn(
+                "this member may have lost records, and does not vote until it has caught up or heard from the other voters; "
+                    + "if one is lost for good, see runbook/quorum-lost.md", ["local-member-id": id])
+        case .abstentionEnded:
+            log.info("this member has all that it may have acknowledged, and votes again", ["local-member-id": id])
+        case .contradicted(let index):
+            log.error(
+                "the cluster has lost acknowledged writes; this member keeps them, and stops serving; see runbook/lost-writes.md",
+                ["local-member-id": id, "index": .int(index)])
+        case .forkFound(let fork) where fork.kind == .lostWrites:
+            log.error(fork.text, ["local-member-id": id, "remote-peer-id": .id(fork.peer)])
         case .forkFound(let fork):
             log.error(
                 "found a peer with a different history; see runbook/reverted-host.md",

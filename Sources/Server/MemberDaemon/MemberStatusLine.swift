@@ -86,7 +86,9 @@ struct MemberStatusLine {
     }
 
     private var forks: [String] {
-        status.forks.isEmpty ? [] : ["FORKED from " + status.forks.map(\.name).joined(separator: " and ")]
+        let names: [String] = status.forks.filter { $0.kind != .lostWrites }.map(\.name)
+        let losses: [String] = status.forks.filter { $0.kind == .lostWrites }.map { "FORKED: " + $0.text }
+        return (names.isEmpty ? [] : ["FORKED from " + names.joined(separator: " and ")]) + losses
     }
 
     private func alarmText(_ alarm: AlarmType) -> String {

@@ -33,6 +33,8 @@ public struct DirectoryCheck: Sendable {
     public private(set) var advice: String?
     public var notes: [String] = []
     private var hasDamagedLog: Bool = false
+    /// etcd would start, but neither restore the end of the log nor abstain.
+    private var mayLoseWritesWithEtcd: Bool = false
 
     /// As what `quorate member` is to be started.
     private let version: CompatibilityVersion
@@ -133,6 +135,15 @@ public struct DirectoryCheck: Sendable {
         do throws(MemberFailure) {
             let opened = try Self.dryRun(directory, on: disk, startedAs: version).open()
             for notice in opened.notices { note(notice) }
+            if opened.abstention != nil {
+                notes.append("the member may have lost records, and will not vote until it has caught up")
+            }
+            if opened.abstention != nil && opened.storedMembers.count != 1 || opened.isContradicted {
+                mayLoseWritesWithEtcd = true
+            }
+            if opened.isContradicted {
+                notes.append("the member keeps acknowledged writes that its cluster has lost; see runbook/lost-writes.md")
+            }
             let start = Instant(nanoseconds: 0)
             let member = try Member(opened, now: start)
             let output = try member.turn(Inbox(), now: start)
@@ -151,7 +162,11 @@ public struct DirectoryCheck: Sendable {
             notes.append("startup will use the database received with the snapshot at index \(index)")
         case .logEndLost(let last, let applied):
             notes.append(
-                "the WAL ends at index \(last); startup will continue from the page file, which has applied up to \(applied)")
+                "the WAL ends at index \(last); startup will continue from the page file, which has applied up to \(applied), "
+                    + "and raise the revision")
+        case .logRepaired(let damage):
+            mayLoseWritesWithEtcd = true
+            notes.append("startup will restore the records at offset \(damage.offset) of \(damage.path) from their second copy")
         case .created, .restarted, .tornTail, .brokenSnapshot, .logRewritten, .badBlocksCleared: break
         }
     }
@@ -178,7 +193,8 @@ public struct DirectoryCheck: Sendable {
     private func refusalsOfEtcd(_ minor: Int) -> [String] {
         if isInUse { return ["another process has the directory open"] }
         guard pageFile != nil, !hasDamagedLog else { return ["the directory is corrupt"] }
-        var reasons: [String] = []
+        var reasons: [String] =
+            mayLoseWritesWithEtcd ? ["acknowledged writes could be lost: run Quorate until it is healthy"] : []
         let release = ClusterVersion(3, minor)
         if let cluster = clusterVersion {
             if cluster > ClusterVersion(3, minor, 99), pageFile?.downgradeTarget.map({ $0 != release.description }) ?? true {

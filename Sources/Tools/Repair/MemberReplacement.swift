@@ -30,6 +30,10 @@ struct MemberReplacement {
             reason = "Resuming the replacement of member \(hexadecimal(previous.oldID))."
         } else if ForkRecord.failure(files.disk, directory) != nil {
             reason = "The member went back in time, and its history differs from the cluster's."
+        } else if (try? ContradictionRecord.exists(files.disk, directory)) == true, run.words.values["member"] == nil {
+            throw CommandFailure(
+                "this member has acknowledged writes that its cluster has lost: read runbook/lost-writes.md, "
+                    + "and add --member NAME to replace it all the same")
         } else if let damage = LogDamage.find(in: directory) {
             reason = "The WAL is corrupt: \(damage)"
         } else if !files.hasLog, run.words.values["member"] != nil {

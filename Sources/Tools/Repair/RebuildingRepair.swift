@@ -21,9 +21,6 @@ struct RebuildingRepair {
         var caveat: String?
     }
 
-    /// Clients that have seen the lost writes must notice, and list again.
-    private static let revisionBump: Int64 = 1_000_000_000
-
     private let run: Invocation
     private let directory: DataDirectory
     private let held: DamagedDirectory
@@ -141,7 +138,7 @@ struct RebuildingRepair {
             let file: PageFile = try PageFile.open(disk: LinuxDisk(), path: database.path)
             defer { file.close() }
             let transaction: WriteTransaction = try file.beginWrite()
-            try transaction.raiseRevision(by: Self.revisionBump, from: SmallBuckets.compactRevision(pages))
+            try transaction.raiseRevision(by: WriteTransaction.revisionsAfterLoss, from: SmallBuckets.compactRevision(pages))
             try transaction.commit()
             let effects: String =
                 (damage.keys.isEmpty ? "" : "The keys that are named are deleted. ")

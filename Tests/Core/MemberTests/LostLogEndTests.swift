@@ -19,7 +19,7 @@ import Testing
         try bench.start()
     }
 
-    /// Nothing is missing, and what is written next is not taken for what was lost.
+    /// Later writes may be missing, so the revision rises. What is written next is not taken for what was lost.
     @Test(arguments: [0, 8_000]) func anOnlyVoterGoesOnBehindWhatItsPageFileHolds(zeros: Int) throws {
         let bench = Bench()
         bench.segmentSize = 8_000
@@ -31,7 +31,7 @@ import Testing
             _ = try bench.propose([put("more", value)])
         }
         try bench.run(to: bench.now + .seconds(1))
-        let revision = bench.published.view.currentRevision
+        let revision = bench.published.view.currentRevision + 1_000_000_000
         let applied = bench.published.status.appliedIndex
         bench.disk.setContents(try newestSegment(bench), [UInt8](repeating: 0, count: zeros))
         try restart(bench)

@@ -8,51 +8,71 @@ import Simulation
 final class DamageDriver {
     private static let directory = DataDirectory("/data")
     private static let sectorSize = 512
+    private static let blockSize: Int = 4_096
     /// A dispute between a member and a copy of another one takes an operator.
     private static let operatorDelay = Instant.Span.seconds(25)
 
     private unowned let cluster: SimulatedCluster
     private var damaged: (member: SimulatedMember, since: Instant)?
+    private var isPreparing: Bool = false
     /// An earlier version of each member's page file.
     private var images: [MemberID: [UInt8]] = [:]
     private var nextImages = Instant(nanoseconds: 0)
 
     init(_ cluster: SimulatedCluster) { self.cluster = cluster }
 
-    var isIdle: Bool { damaged == nil }
+    var isIdle: Bool { damaged == nil && !isPreparing }
 
-    /// Damages the page file, or flips one bit of the log's last segment, or zeroes one of its sectors. Then starts the member.
+    /// Damages the page file or the log's last segment, and starts the member. In the log, it flips a bit, or zeroes a sector or the last block.
     func strike(_ member: SimulatedMember, _ damage: Fault.Damage, at number: Int) throws {
+        guard damage == .logEnd, number % 3 > 0 else { return try strikeNow(member, damage, at: number) }
+        // A page file that has the last entries would prove their loss.
+        isPreparing = true
+        member.pageDelay = .seconds(1)
+        cluster.schedule(after: .milliseconds(400)) { [unowned self] in
+            isPreparing = false
+            member.pageDelay = .seconds(0)
+            try strikeNow(member, damage, at: number)
+        }
+    }
+
+    private func strikeNow(_ member: SimulatedMember, _ damage: Fault.Damage, at number: Int) throws {
         guard let lastIndex = member.process?.member.lastLogIndex else { return }
         try cluster.stop(member.id, .kept)
         guard damage != .pageFile else { return try strikePageFile(of: member, at: number) }
         let segment = (try? member.disk.list(Self.directory.walPath).last { $0.hasSuffix(".wal") }) ?? ""
         let path = Self.directory.walPath + "/" + segment
-        guard var bytes = member.disk.contents(path), let last = bytes.lastIndex(where: { $0 != 0 }) else { return }
-        let offset = number % (last + 1)
-        let looksTorn = offset + Self.sectorSize >= Self.startOfLastWrites(in: bytes)
-        if damage == .logSector {
-            let start = offset / Self.sectorSize * Self.sectorSize
-            for position in start..<min(start + Self.sectorSize, bytes.count) { bytes[position] = 0 }
-        } else {
+        guard var bytes = member.disk.contents(path), case let end = WALImage.endOfRecords(in: bytes), end > 0 else { return }
+        let offset = damage == .logEnd ? end - 1 : number % end
+        if damage == .logBit {
             bytes[offset] ^= 1 << UInt8(number / 4 % 8)
+        } else {
+            let size = damage == .logEnd && number % 2 == 0 ? Self.blockSize : Self.sectorSize
+            let start = offset / size * size
+            for position in start..<min(start + size, bytes.count) { bytes[position] = 0 }
         }
         member.disk.setContents(path, bytes)
         cluster.say { "m\(member.id): \(damage) at offset \(offset) of \(path)" }
         begin(member)
-        // Its last writes may hold a term. It is replaced below, before it sends anything.
-        if looksTorn { cluster.observer?.wiped(member) }
         try cluster.start(member.id)
-        // No member can tell damage to its last writes from a crash, so there an operator who knows better steps in.
-        guard !looksTorn, let process = member.process else {
+        guard let process = member.process else {
+            guard cluster.members.count(where: { !$0.isGone }) > 1 else {
+                throw Violation("durability", "the only member does not start: \(member.failure ?? "")")
+            }
             member.isAwaitingReplacement = true
             return try cluster.stop(member.id)
         }
-        guard process.member.lastLogIndex >= lastIndex else {
+        guard process.member.lastLogIndex >= lastIndex || process.member.status.abstention != nil else {
             throw Violation(
-                "durability", "m\(member.id) starts with a log up to \(process.member.lastLogIndex), not \(lastIndex)")
+                "durability", "m\(member.id) votes with a log up to \(process.member.lastLogIndex), not \(lastIndex)")
         }
-        finish(member)
+    }
+
+    /// The member comes back under its old ID.
+    func empty(_ member: SimulatedMember) throws {
+        try cluster.empty(member.id)
+        begin(member)
+        try cluster.start(member.id)
     }
 
     private func begin(_ member: SimulatedMember) {
@@ -92,22 +112,6 @@ final class DamageDriver {
         (try? member.process?.committer.file.beginRead().check().isSound) == true
     }
 
-    /// The offset of the last entry after which the segment shows a completed batch and a further record.
-    private static func startOfLastWrites(in segment: [UInt8]) -> Int {
-        var (offset, lastEntry, entryBeforeState, start) = (0, 0, 0, 0)
-        while offset + 10 <= segment.count, segment[offset..<offset + 8].contains(where: { $0 != 0 }) {
-            start = entryBeforeState
-            switch LogRecordKind(rawValue: UInt64(segment[offset + 9])) {
-            case .entry: lastEntry = offset
-            case .hardState: entryBeforeState = lastEntry
-            default: break
-            }
-            let length = segment[offset..<offset + 7].reversed().reduce(0) { $0 << 8 | Int($1) }
-            offset += 8 + (length + 7) / 8 * 8
-        }
-        return start
-    }
-
     /// Returns a member that has to be replaced.
     func supervise() throws -> SimulatedMember? {
         if cluster.now >= nextImages {
@@ -117,7 +121,7 @@ final class DamageDriver {
         guard let (member, since) = damaged, member.recovery == nil else { return nil }
         let isOverdue = cluster.now - since > Self.operatorDelay
         if member.isRunning, !member.hasDamagedPageFile {
-            finish(member)
+            if member.published?.status.isReady == true { finish(member) }
         } else if member.isRunning, member.isVerified {
             // The value is in no revision that clients can read.
             member.hasDamagedPageFile = !isSound(member)

@@ -29,7 +29,7 @@ enum FaultTarget: CustomStringConvertible {
 
 /// Something bad that begins at one time and has passed after another.
 struct Fault: CustomStringConvertible {
-    enum Damage { case logBit, logSector, pageFile }
+    enum Damage { case logBit, logSector, logEnd, pageFile }
 
     enum Kind {
         /// Power fails at once, at an effect of a later turn, or between two disk operations to come.
@@ -172,6 +172,13 @@ struct FaultPlan {
             let damage: Fault.Damage = choice == 0 ? .logBit : choice < 3 ? .logSector : .pageFile
             let number = Int.random(in: 0..<1 << 30, using: &random)
             return (.milliseconds(1), FaultTarget(&random), .damage(damage, number))
+        }
+    }
+
+    mutating func addLostLogEnds(seed: UInt64, span: Instant.Span) {
+        addRecurring(seed: seed ^ 0x6c6f_6765_6e64_0000, span: span, gap: 100_000_000...1_500_000_000) { random in
+            let number: Int = Int.random(in: 0..<1 << 30, using: &random)
+            return (.milliseconds(1), FaultTarget(&random), .damage(.logEnd, number))
         }
     }
 

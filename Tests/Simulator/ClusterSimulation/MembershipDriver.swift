@@ -70,11 +70,12 @@ final class MembershipDriver {
             steps = [.remove(member.id), .add(newMachine(), isLearner: false)]
         case .lostDisk:
             guard canSpareOne else { return }
-            if cluster.options.bug == .emptyComeback {
-                try cluster.wipe(member.id)
-                return try cluster.start(member.id)
-            }
+            if cluster.options.bug == .emptyComeback || fault.number % 2 == 0 { return try damage.empty(member) }
             try lose(member)
+        case .damage(let kind, let number) where present.count == 1:
+            // Its page file may need a backup, which takes an operator.
+            guard isIdle, member.published?.status.readsAreLinearizable == true else { return }
+            try damage.strike(member, kind == .pageFile ? .logEnd : kind, at: number)
         case .damage(let kind, let number):
             // An unverified copy would leave too few independent votes.
             guard canSpareOne, kind != .pageFile || present.allSatisfy({ $0.published?.status.integrity.copiedFrom == nil })

@@ -50,7 +50,9 @@ package enum SeededBug: String, CaseIterable, Sendable {
     case servedBeforeReplay = "served-before-replay"
     /// Request ids start over with every start.
     case repeatedRequestIDs = "repeated-request-ids"
-    /// A member of three that lost its disk comes back under its old id with nothing.
+    /// A member takes any damage to the end of its WAL for an interrupted write, as etcd does. Made inside `Member`.
+    case trustedLogEnd = "trusted-log-end"
+    /// A member that has lost its disk comes back under its old ID, and votes at once.
     case emptyComeback = "empty-comeback"
     /// A proxy sends a write again whose connection broke.
     case proxyRepeatsWrites = "proxy-repeats-writes"
@@ -93,6 +95,7 @@ package enum SeededBug: String, CaseIterable, Sendable {
     var shippedSwitch: BugSwitch? {
         switch self {
         case .forgottenVote: .forgottenVote
+        case .trustedLogEnd: .trustedLogEnd
         case .oldTermCommit: .oldTermCommit
         case .refusalForcesElection: .refusalForcesElection
         case .checkpointsLost: .checkpointsLost

@@ -96,6 +96,15 @@ public final class SimulatedCluster {
         observer?.wiped(member(id))
     }
 
+    /// The same, but it will join again under its old ID, as with `--initial-cluster-state existing`.
+    func empty(_ id: MemberID) throws {
+        let peers: [MemberRecord]? = members.compactMap(\.published?.status).max { $0.appliedIndex < $1.appliedIndex }?.membership
+            .members
+        try wipe(id)
+        member(id).initialMembers = []
+        member(id).formerPeers = options.bug == .emptyComeback ? nil : peers
+    }
+
     func runningMember(_ id: MemberID) -> SimulatedMember? { members.first { $0.id == id && $0.isRunning } }
 
     /// A machine with an empty disk, to be started as a member that joins.
@@ -153,6 +162,7 @@ public final class SimulatedCluster {
                 settings: settings, disk: disk(of: member), directory: DataDirectory("/data"),
                 initialMembers: member.initialMembers, salt: salt)
             opening.recordedIdentity = member.recorded?.identity
+            opening.formerPeers = member.formerPeers
             opening.segmentSize = options.segmentSize
             opening.pageFileOptions = pageFileOptions
             let opened = try member.disk.failingReads { () throws(MemberFailure) -> OpenedMember in try opening.open() }

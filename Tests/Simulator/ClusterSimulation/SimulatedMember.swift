@@ -22,6 +22,8 @@ public final class SimulatedMember {
     public internal(set) var life = 0
     /// Founders know the first members; who joins knows nobody.
     var initialMembers: [MemberRecord]
+    /// Set once it has lost its disk: the members that its first start learns of.
+    var formerPeers: [MemberRecord]?
     var process: MemberProcess?
     /// Since the first start.
     public internal(set) var events: [MemberEvent] = []

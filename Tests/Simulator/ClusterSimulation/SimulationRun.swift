@@ -60,8 +60,13 @@ public struct RunSettings: Sendable {
     var hasSmallSendQueues: Bool { seed % 7 == 6 }
 
     /// Every third seed with disk faults has many damaged files. Its members raise no CORRUPT alarm, which the model does not know.
-    var hasDamage: Bool {
-        seed % 3 == 2 && (profile == .everything || profile == .disks) && !hasProxies && !hasQuota && !hasOldTermScene
+    var hasDamage: Bool { seed % 3 == 2 && allowsDamage }
+
+    /// In every other such seed, members often lose the end of their WAL.
+    var hasLostLogEnds: Bool { seed % 2 == 1 && allowsDamage }
+
+    private var allowsDamage: Bool {
+        (profile == .everything || profile == .disks) && !hasProxies && !hasQuota && !hasOldTermScene
     }
 
     /// Every fifth seed begins with figure 8 of the Raft paper.
@@ -146,6 +151,7 @@ public final class SimulationRun: ClusterObserver {
         if settings.hasRestarts { plan.addRestarts(seed: settings.seed, span: settings.span) }
         if settings.hasOperations { plan.addOperations(seed: settings.seed, span: settings.span) }
         if settings.hasRepairs { plan.addRepairs(seed: settings.seed, span: settings.span) }
+        if settings.hasLostLogEnds { plan.addLostLogEnds(seed: settings.seed, span: settings.span) }
         if settings.hasDamage { plan.addDamage(seed: settings.seed, span: settings.span) }
         if settings.hasProxies { plan.addUpstreams(seed: settings.seed, span: settings.span) }
         if settings.hasBrokenStreams { plan.addBrokenStreams(seed: settings.seed, span: settings.span) }

@@ -14,7 +14,7 @@ import Testing
     /// Calls `body` with a fresh cluster for each block, and with the action that damages that block.
     private func forEachBlock(
         _ damage: BlockDamage, seed: UInt64, _ make: () throws -> DamagedCluster,
-        _ body: (DamagedCluster, String, () -> Void) throws -> Void
+        _ body: (DamagedCluster, String, Int, () -> Void) throws -> Void
     ) throws {
         var random = SeededRandom(seed: seed)
         for (number, (path, start)) in try make().blocks().enumerated()
@@ -22,7 +22,7 @@ import Testing
             let world = try make()
             let end = min(start + DamagedCluster.blockSize, world.victim.disk.size(path) ?? 0)
             let (offset, bit) = (Int.random(in: start..<end, using: &random), Int.random(in: 0..<8, using: &random))
-            try body(world, path) { world.damage(path, damage, at: offset, bit: bit) }
+            try body(world, path, start) { world.damage(path, damage, at: offset, bit: bit) }
             try world.expectHealth("seed \(seed): \(path) at \(offset), bit \(bit)")
         }
     }
@@ -34,7 +34,7 @@ import Testing
             try world.cluster.stop(world.victim.id, .lost)
             return world
         }
-        try forEachBlock(damage, seed: seed, stopped) { world, _, strike in
+        try forEachBlock(damage, seed: seed, stopped) { world, _, _, strike in
             strike()
             try world.start()
         }
@@ -43,8 +43,10 @@ import Testing
     @Test(arguments: BlockDamage.allCases, scaled([1], long: [1, 3]))
     func aRunningMemberRewritesDamagedFiles(damage: BlockDamage, size: Int) throws {
         let make = { try DamagedCluster(seed: 2, size: size) { $0.shortestScrubPause = .seconds(1) } }
-        try forEachBlock(damage, seed: 2, make) { world, path, strike in
-            guard !path.hasSuffix("/db") else { return }
+        try forEachBlock(damage, seed: 2, make) { world, path, start, strike in
+            // The scrub does not read a trailer.
+            let isTrailer = path.hasSuffix(".wal") && start > WALImage.endOfRecords(in: world.victim.disk.contents(path) ?? [])
+            guard !path.hasSuffix("/db"), !isTrailer else { return }
             strike()
             for _ in 0..<5 {
                 try world.write()
@@ -80,16 +82,17 @@ import Testing
         #expect(try world.files(of: world.victim).contains { $0.hasSuffix(".wal.broken") })
     }
 
-    @Test(arguments: BlockDamage.allCases) func anOnlyMemberReplaysTheRecordsAfterAHoleThatItsPageFileCovers(damage: BlockDamage)
+    /// Its trailer restores only one block, so there are two holes.
+    @Test(arguments: BlockDamage.allCases) func anOnlyMemberReplaysTheRecordsAfterHolesThatItsPageFileCovers(damage: BlockDamage)
         throws
     {
         for isCovered in [true, false] {
-            let world = try DamagedCluster(seed: 1, size: 1) { $0.snapshotCount = 1_000 }
+            let world = try DamagedCluster(seed: 1, size: 1, segmentSize: 64 << 10) { $0.snapshotCount = 1_000 }
             try world.cluster.run(for: .seconds(1))
             world.victim.pageDelay = .seconds(5)
-            for _ in 0..<20 { try world.write() }
+            for _ in 0..<40 { try world.write() }
             try world.cluster.stop(world.victim.id, .lost)
-            try world.damage(write: isCovered ? 50 : 66, damage)
+            for write in isCovered ? [30, 50] : [64, 80] { try world.damage(write: write, damage) }
             try world.start()
             if isCovered { try world.expectHealth() } else { #expect(!world.victim.isRunning) }
         }
@@ -169,7 +172,7 @@ import Testing
         try world.expectHealth()
         let successor = try #require(world.cluster.members.last)
         try world.cluster.stop(successor.id, .lost)
-        try world.damage(write: Self.needed, .flipped, of: successor)
+        try world.damage(write: 60, .flipped, of: successor)
         try world.start(successor)
         #expect(successor.recovery == nil && successor.failure != nil)
         let later = Int64(world.cluster.now.nanoseconds / 1_000_000_000) + 24 * 3_600

@@ -18,13 +18,15 @@ final class DamagedCluster {
     private var writes = 0
 
     /// The victim has snapshots and several segments. It leads if the seed is even.
-    init(seed: UInt64, size: Int = 3, adjust: @escaping (inout MemberSettings) -> Void = { _ in }) throws {
+    init(seed: UInt64, size: Int = 3, segmentSize: Int = 12 << 10, adjust: @escaping (inout MemberSettings) -> Void = { _ in })
+        throws
+    {
         var options = ClusterOptions(founders: size, seed: seed) {
             ($0.corruption.verifiesAtStart, $0.corruption.repairsAutomatically, $0.replacesDamagedMembers) = (true, true, true)
             $0.snapshotCount = 25
             adjust(&$0)
         }
-        options.segmentSize = 12 << 10
+        options.segmentSize = segmentSize
         cluster = try SimulatedCluster(options)
         try cluster.run(within: .seconds(20)) { $0.members.allSatisfy { $0.published?.status.isReady == true } }
         let leader = cluster.leaders.first
@@ -56,12 +58,13 @@ final class DamagedCluster {
         }
     }
 
-    /// Every block that holds data, and the first unused one of each file.
+    /// Every block that holds data, and the first unused one after each of those.
     func blocks() throws -> [(path: String, offset: Int)] {
         try files(of: victim).flatMap { path in
             let bytes = victim.disk.contents(path) ?? []
-            let end = min(bytes.count, (bytes.lastIndex { $0 != 0 } ?? 0) + Self.blockSize)
-            return stride(from: 0, to: end, by: Self.blockSize).map { (path, $0) }
+            return stride(from: 0, to: bytes.count, by: Self.blockSize).filter { start in
+                bytes[max(0, start - Self.blockSize)...].prefix(2 * Self.blockSize).contains { $0 != 0 }
+            }.map { (path, $0) }
         }
     }
 

@@ -105,7 +105,7 @@ import Testing
         for host in lost { host.powerOn() }
         try expectOneCluster(world, at: founder, hosts: world.hosts)
         let acknowledged = world.acknowledged(by: world.firstCluster)
-        #expect(world.lastPlan?.blocksEveryQuorum == true && founder.status?.membership.members.count == 2)
+        #expect(world.lastPlan?.hasEveryWrite == true && founder.status?.membership.members.count == 2)
         #expect(try !acknowledged.isEmpty && world.contents(of: founder.disk).keys.isSuperset(of: acknowledged))
     }
 

@@ -49,8 +49,10 @@ import Testing
         }
     }
 
-    private func put(_ key: String, _ cluster: SimulatedCluster, on leader: MemberID, then span: Instant.Span) throws {
-        cluster.propose(.put(PutRequest(key: Array(key.utf8), value: Array("value".utf8))), on: leader)
+    private func put(
+        _ key: String, _ cluster: SimulatedCluster, on leader: MemberID, then span: Instant.Span, value: String = "value"
+    ) throws {
+        cluster.propose(.put(PutRequest(key: Array(key.utf8), value: Array(value.utf8))), on: leader)
         try cluster.run(for: span)
     }
 
@@ -118,7 +120,8 @@ import Testing
         try serve()
         try put("before", cluster, on: 1, then: .milliseconds(50))
         member.disk.inject(DiskFault(.syncData, pathSuffix: ".wal"))
-        try put("during", cluster, on: 1, then: .milliseconds(50))
+        // The trailer would restore a single block.
+        try put("during", cluster, on: 1, then: .milliseconds(50), value: String(repeating: "v", count: 20_000))
         #expect(!member.isRunning)
         try serve()
         try put("after", cluster, on: 1, then: .milliseconds(50))

@@ -103,7 +103,7 @@ import Testing
         .proxyForgetsKeepAlives, .proxyIgnoresBudget, .proxyStaysAtHung, .proxyLosesCalls, .proxyTakesForeign,
         .proxyTrustsAddresses, .proxyRepeatsLocks,
         .proxyBelievesWatches, .proxyBelievesProbes, .proxySendsNoReads, .proxySharesTooEarly, .proxySharesAcrossUsers,
-        .oldTermCommit,
+        .oldTermCommit, .trustedLogEnd,
         .checkpointsLost, .implementationsAskedOnce, .refusalForcesElection,
         .oldAuthRevision,
         .nestedUnchecked, .tokenTooEarly,

@@ -13,6 +13,8 @@ public struct Fork: Equatable, Sendable {
         /// Only this side has.
         case ahead
         case conflict
+        /// Neither need have, but that member has committed entries that the others lack. It may be this member.
+        case lostWrites
     }
 
     public let peer: MemberID
@@ -23,7 +25,14 @@ public struct Fork: Equatable, Sendable {
         peer = other.member
         name = other.own?.label ?? MemberIdentity.text(other.member)
         let behind: Kind = own.lacksChange(of: other, ofVotersOnly: true) ? .behind : .behindLearner
-        kind = other.contains(own) ? behind : own.contains(other) ? .ahead : .conflict
+        kind = other.isContradicted ? .lostWrites : other.contains(own) ? behind : own.contains(other) ? .ahead : .conflict
+    }
+
+    /// As that member itself reports it.
+    init(contradicted member: MemberID) {
+        peer = member
+        name = "this member"
+        kind = .lostWrites
     }
 
     public var text: String {
@@ -32,6 +41,7 @@ public struct Fork: Equatable, Sendable {
         case .behindLearner: "this member has lost the addition of the learner \(name), which has newer data"
         case .ahead: "\(name) went back in time, and runs as a separate cluster with this cluster's ID"
         case .conflict: "\(name) runs in a separate cluster with this cluster's ID, and both have changed their membership"
+        case .lostWrites: "the cluster has lost acknowledged writes, which \(name) still has; see runbook/lost-writes.md"
         }
     }
 }

@@ -49,6 +49,8 @@ struct ForkDetector: ~Copyable {
 
     private var longestHold: Instant.Span { Instant.Span(nanoseconds: 2 * electionTimeout.nanoseconds) }
 
+    var hasFollowedLeader: Bool { followed.leader != 0 }
+
     var nextWake: Instant? {
         var wake = Earliest()
         for at in histories.indices {
@@ -75,10 +77,12 @@ struct ForkDetector: ~Copyable {
     // MARK: what passes
 
     /// Whether the message could make this member follow the sender or step down. An only voter has no use for any election.
-    func isConsequential(_ message: Message, _ raft: RaftNode, isOnlyVoter: Bool) -> Bool {
+    /// - Parameter looksNew: the check will show whether this member has run before, which a candidate with a history may know.
+    func isConsequential(_ message: Message, _ raft: RaftNode, isOnlyVoter: Bool, looksNew: @autoclosure () -> Bool) -> Bool {
         switch message.kind {
         case .proposal, .readIndex, .transferLeader: false
-        case .vote, .preVote, .voteResponse, .preVoteResponse: isOnlyVoter
+        case .vote, .preVote: isOnlyVoter || message.logTerm > 1 && looksNew()
+        case .voteResponse, .preVoteResponse: isOnlyVoter
         case .append, .heartbeat, .snapshot, .timeoutNow:
             (isOnlyVoter || message.term >= raft.term) && (message.from, message.term) != followed
         default: message.term > raft.term
@@ -171,6 +175,11 @@ struct ForkDetector: ~Copyable {
         histories[at].offer = (report, context.now)
         if report.leader == report.member { histories[at].noteClaim(term: report.term, now: context.now) }
         if !histories[at].isBlocked { histories[at].isCheckWanted = true }
+    }
+
+    /// This member's report has changed in a way that every peer has to learn.
+    mutating func checkAll() {
+        for at in histories.indices { histories[at].isCheckWanted = true }
     }
 
     /// To be called about once a second.

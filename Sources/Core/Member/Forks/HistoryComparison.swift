@@ -20,10 +20,13 @@ struct HistoryComparison {
     }
 
     /// Whether this member has to yield, provided that a quorum confirms the other side's leader.
-    var mayYield: Bool { hasLostChange && other.contains(after) }
+    var mayYield: Bool { hasLostChange && other.contains(after) && !after.isContradicted }
 
     /// - Parameter lasting: for how long the peer has been blocked.
     func finding(after previous: PeerHistory.Finding, lasting: Instant.Span) -> PeerHistory.Finding {
+        if other.isContradicted { return .forked(Fork(after, other)) }
+        // It keeps sending its report, so that the others show it.
+        if after.isContradicted { return .suspect }
         let isOtherConfirmed: Bool = isComplete ? other.isConfirmed : lasting >= Self.longestReplay
         if hasLostChange || otherMayHaveLostChange && isOtherConfirmed { return .forked(Fork(after, other)) }
         guard !other.hasSameLeader(as: after), !other.members.isEmpty, !after.isEndedByRemoval(other) else { return .same }

@@ -19,6 +19,7 @@ extension HistoryReport {
         self.term = term
         self.hasPendingChange = hasPendingChange
         self.isConfirmed = isConfirmed
+        isContradicted = json["isContradicted"]?.bool ?? false
     }
 
     public var json: [UInt8] {
@@ -26,6 +27,7 @@ extension HistoryReport {
             "member": .id(member), "members": .array(members.map(JSON.member)),
             "removed": removed.map(JSON.ids), "leader": .id(leader), "term": .integer(term),
             "hasPendingChange": .bool(hasPendingChange), "isConfirmed": .bool(isConfirmed),
+            "isContradicted": isContradicted ? .bool(true) : nil,
         ]).bytes()
     }
 

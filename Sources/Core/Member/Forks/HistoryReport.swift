@@ -17,6 +17,8 @@ public struct HistoryReport: Equatable, Sendable {
     public var hasPendingChange: Bool = true
     /// A quorum has confirmed the leader after the request arrived, so the report includes everything that was committed before.
     public var isConfirmed: Bool = false
+    /// See ``ContradictionRecord``.
+    public var isContradicted: Bool = false
 
     public init(member: MemberID, members: [MemberRecord], removed: [MemberID]? = nil) {
         self.member = member

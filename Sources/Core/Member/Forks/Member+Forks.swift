@@ -29,6 +29,7 @@ extension Member {
         report.hasPendingChange = false
         raft.forEachUnapplied { if $0.kind != .normal { report.hasPendingChange = true } }
         report.isConfirmed = isConfirmed
+        report.isContradicted = isContradicted
         return report
     }
 
@@ -45,7 +46,11 @@ extension Member {
     // MARK: messages
 
     func isOfSameHistory(_ message: Message, now: Instant) -> Bool {
-        guard forks.blocked.contains(message.from) || forks.isConsequential(message, raft, isOnlyVoter: isQuorumByItself) else {
+        guard !isContradicted else { return false }
+        guard
+            forks.blocked.contains(message.from)
+                || forks.isConsequential(message, raft, isOnlyVoter: isQuorumByItself, looksNew: looksNewlyBootstrapped)
+        else {
             return true
         }
         return !peers.comparesHistories || forks.admits(message, forkContext(now))
@@ -53,6 +58,7 @@ extension Member {
 
     /// The messages whose receivers may get them.
     func toSameHistory(_ messages: [Message], now: Instant) -> [Message] {
+        guard !isContradicted else { return [] }
         guard isQuorumByItself || !forks.blocked.isEmpty, peers.comparesHistories else { return messages }
         let context: ForkDetector.Context = forkContext(now)
         return messages.filter { message in
@@ -60,6 +66,16 @@ extension Member {
             if message.kind == .snapshot { raft.reportSnapshot(message.to, succeeded: false) }
             return false
         }
+    }
+
+    /// Throws unless the error shows that the leader, and not this member, has lost entries.
+    func keepData(after error: RaftError) throws(MemberFailure) {
+        guard case .conflictBelowCommit(let index, _) = error else { throw .raft(error) }
+        do { try ContradictionRecord.write(opening.disk, opening.directory) } catch { throw .disk(error) }
+        isContradicted = true
+        raft.commitWholeLog()
+        forks.checkAll()
+        output.events.append(.contradicted(index: index))
     }
 
     func take(_ response: DigestResponse, from member: MemberID, round: UInt64, now: Instant) {
@@ -76,6 +92,7 @@ extension Member {
     /// A quorum is asked only if the reports may conflict, because a new leader may need the requester for its quorum.
     func reportHistory(to other: HistoryReport, _ reply: ReplyAddress, now: Instant) {
         let own: HistoryReport = historyReport(now: now)
+        if other.isContradicted, own.stage(of: other.member) != .removed { forks.offered(other, forkContext(now)) }
         guard own.mayConflict(with: other) else { return output.answers.append((reply, .history(own))) }
         if own.stage(of: other.member) != .removed { forks.offered(other, forkContext(now)) }
         confirmHistory(reply, now: now)
@@ -90,8 +107,9 @@ extension Member {
         reads.add(reply, deadline: now + settings.requestTimeout, returnsData: false)
     }
 
-    func takeHistory(_ answer: MemberAnswer, check: UInt64, now: Instant) {
+    func takeHistory(_ answer: MemberAnswer, check: UInt64, now: Instant) throws(MemberFailure) {
         let report: HistoryReport? = if case .history(let report) = answer { report } else { nil }
+        if let report { try abstainIfKnown(to: report, now: now) }
         forks.handle(report, check: check, historyReport(now: now), now: now, &output)
     }
 

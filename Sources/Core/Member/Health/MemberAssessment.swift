@@ -108,13 +108,14 @@ public struct MemberAssessment: Sendable {
     /// The leader, such as an etcd, sends no reports. The counts of voters then rest on this member's connections.
     public var isAlwaysEstimated: Bool { status.healthReport.map { $0.health.isEstimate && $0.term == status.term } ?? false }
 
-    /// Trouble that clients do not notice yet.
+    /// Trouble that clients do not notice yet, or that the other fields do not explain.
     public var warnings: [String] {
         let links: [String] = (status.leaderReport(now)?.brokenLinks ?? []).prefix(3).map {
             "\(status.name(of: $0.first)) and \(status.name(of: $0.second)) cannot reach each other"
         }
         let isPageFileSlow: Bool = !isStalled && status.pageCommitBegan.map { now - $0 >= Self.slowPageCommit } == true
-        return links + status.clocks.warnings(status.name) + (isPageFileSlow ? ["the page file is waiting for its disk"] : [])
+        return [status.abstention].compactMap(\.self) + links + status.clocks.warnings(status.name)
+            + (isPageFileSlow ? ["the page file is waiting for its disk"] : [])
     }
 }
 

@@ -60,7 +60,7 @@ public enum DigestResponse: Equatable, Sendable {
 extension Published {
     /// Whether a damaged member may copy the page file without the vote of a majority.
     public var hasSealedCopy: Bool {
-        view.isSealed && !status.isKnownCorrupt && ![.disputed, .damaged, .forked].contains(status.hold)
+        view.isSealed && !status.isKnownCorrupt && ![.disputed, .damaged, .forked, .contradicted].contains(status.hold)
     }
 
     /// The revision whose hashes belong to the digest at `index`; nil if it has none.

@@ -15,6 +15,7 @@ extension Member {
 
     var serviceHold: ServiceHold? {
         guard yield == nil else { return .forked }
+        if isContradicted, startup.hasReplayed { return .contradicted }
         let isCatchingUp: Bool = !membership.isPublished && (integrity.hold == nil || integrity.hold == .verifying)
         return startup.hold(
             pending: isCatchingUp ? .catchingUp : integrity.hold, applied: raft.applied, hasLeader: raft.leader != 0,

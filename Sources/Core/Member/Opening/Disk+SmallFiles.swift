@@ -12,4 +12,10 @@ extension Disk {
             return []
         }
     }
+
+    func removeIfPresent(_ path: String, in directory: String) throws(DiskError) {
+        guard try exists(path) else { return }
+        try remove(path)
+        try syncDirectory(directory)
+    }
 }

@@ -5,7 +5,7 @@ import Records
 import StoredCluster
 import WAL
 
-/// Looks in the page file and the snapshots for proof that the log has lost entries.
+/// Looks in the page file, the snapshots and the log's trailer for proof that the log has lost entries.
 ///
 /// An entry is applied only after it is durable in the log. A member whose log ends earlier has forgotten entries, and possibly votes, that
 /// the others rely on, so it must neither vote nor serve.
@@ -41,6 +41,9 @@ struct LogCompleteness {
         let last = start + LogIndex(replay.entries.count)
         if applied.index > last {
             return "it ends at index \(last), but \(directory.pageFilePath) has applied entries up to \(applied.index)"
+        }
+        if let acknowledged = replay.lastAcknowledged?.lowerBound, acknowledged > last {
+            return "it ends at index \(last), but entries up to \(acknowledged) were acknowledged"
         }
         if snapshot > last {
             return "it ends at index \(last), but \(directory.snapshotPath) has a snapshot at index \(snapshot)"

@@ -18,14 +18,16 @@ public struct MemberOpening {
     public var foundedCluster: UInt64?
     /// Set if a record outside the data directory says that this member has run before.
     public var recordedIdentity: LogMetadata?
+    /// Set if the directory is empty, and these members know this one as having run.
+    public var formerPeers: [MemberRecord]?
     public var pageFileOptions = PageFileOptions()
     /// Also checks the segments from before the newest snapshot, as etcd and the offline tools do.
     public var readsWholeLog: Bool = false
     public var syncs = true
     /// Make a cluster of this member alone out of the data that is there.
     public var forcesNewCluster = false
-    /// Bytes set aside for a segment of the log.
-    public var segmentSize = 64_000_000
+    /// Bytes set aside for the records of a segment. With its trailer, the file is as large as etcd's.
+    public var segmentSize = 64_000_000 - WriteAheadLog.Options.trailerSpace
     /// Drawn anew for each start: no earlier life of the member had it.
     public var salt: UInt64
     public var progress: (OpeningProgress) -> Void = { _ in }
@@ -62,28 +64,49 @@ public struct MemberOpening {
         }
         let origin: PageFileOrigin?
         do throws(DiskError) { origin = try PageFileOrigin.read(disk, directory) } catch { throw .disk(error) }
+        var wal = LogOpening(self)
         var found = FoundSnapshot()
         func openFromNewestSnapshot() throws(MemberFailure) -> WriteAheadLog {
-            if exists {
-                found = try FoundSnapshot(
-                    newestIn: directory, on: disk, pages: opening.pages(of: file), readsWholeLog: readsWholeLog)
-            }
+            found = try FoundSnapshot(newestIn: directory, on: disk, pages: opening.pages(of: file), readsWholeLog: readsWholeLog)
             notices += found.notices
             file = try takingReceivedDatabase(file, &keys, opening, found, &notices)
             let completeness = try LogCompleteness(disk, directory, pages: try opening.pages(of: file), origin: origin)
-            return try openLog(from: found.logStart, exists: exists, completeness)
+            return try wal.open(from: found.logStart, completeness)
         }
-        func openOrSalvage() throws(MemberFailure) -> WriteAheadLog {
+        func openOrRepair() throws(MemberFailure) -> WriteAheadLog {
+            if let notice = try wal.repair(.last) { notices.append(notice) }
             do { return try openFromNewestSnapshot() } catch {
-                let source = LogSalvage.Source(
-                    disk: disk, directory: directory, pages: try opening.pages(of: file), origin: origin,
-                    identity: recordedIdentity
-                ) { progress(.scanned(bytes: $0)) }
-                notices += try LogSalvage(after: error, source).write(segmentSize: segmentSize)
+                guard case .log = error, let notice = try wal.repair(.previous) else { throw error }
+                notices.append(notice)
             }
             return try openFromNewestSnapshot()
         }
-        var log = try openOrSalvage()
+        /// Returns whether it has raised the revision.
+        func salvageLog(after failure: MemberFailure) throws(MemberFailure) -> Bool {
+            let source = LogSalvage.Source(
+                disk: disk, directory: directory, pages: try opening.pages(of: file), origin: origin, identity: recordedIdentity,
+                shortLog: wal.shortLog
+            ) { progress(.scanned(bytes: $0)) }
+            let salvage = try LogSalvage(after: failure, source)
+            let raises: Bool = salvage.mayHaveLostWrites && !pageFileOptions.isReadOnly
+            if raises { try opening.raiseRevision(in: file) }
+            notices += try salvage.write(segmentSize: segmentSize)
+            return raises
+        }
+        func openOrSalvage() throws(MemberFailure) -> WriteAheadLog {
+            do { return try openOrRepair() } catch {
+                if try salvageLog(after: error) {
+                    // The key index is built while the file is opened.
+                    file.close()
+                    keys = makeIndexBuilder()
+                    file = try opening.openPageFile(building: keys)
+                }
+            }
+            return try openFromNewestSnapshot()
+        }
+        let identity = LogMetadata(member: self.settings.memberID, cluster: self.settings.clusterID)
+        var log: WriteAheadLog
+        if exists { log = try openOrSalvage() } else { log = try wal.create(identity, formerPeers: formerPeers) }
         var settings = settings
         let metadata = try LogMetadata(log.metadata, in: directory)
         settings.memberID = metadata.member
@@ -102,12 +125,15 @@ public struct MemberOpening {
         }
         try found.derived?.save(in: snapshots, &log)
         var persisted = try begin(&log, replay, found, applied: appliedHere, settings)
+        let (abstention, isContradicted) = try readRecords(hasData: found.marker.index > 0 || !replay.entries.isEmpty)
+        persisted.doubt = abstention?.doubt(leader: log.leader(of: persisted.hardState.term))
         if settings.seededBug == .forgottenVote { persisted.hardState.vote = 0 }
         if exists { notices.append(.restarted(commit: persisted.hardState.commit, snapshot: found.marker.index)) }
         return OpenedMember(
             settings: settings, log: log, snapshots: snapshots, machine: machine, persisted: persisted,
             pageFileInUse: Int64(file.space.inUse), salt: salt, opening: opening, pageFile: file,
-            notices: notices, origin: origin, storedMembers: try opening.storedMembers(in: file))
+            notices: notices, origin: origin, storedMembers: try opening.storedMembers(in: file), abstention: abstention,
+            isContradicted: isContradicted)
     }
 
     // MARK: files
@@ -128,6 +154,17 @@ public struct MemberOpening {
         } catch {
             throw .disk(error)
         }
+    }
+
+    /// What keeps the member out of elections. A forced cluster has no other members, so that ends with it.
+    private func readRecords(hasData: Bool) throws(MemberFailure) -> (AbstentionRecord?, isContradicted: Bool) {
+        do {
+            if forcesNewCluster, hasData {
+                try AbstentionRecord.remove(disk, directory)
+                try ContradictionRecord.remove(disk, directory)
+            }
+            return (try AbstentionRecord.read(disk, directory), try ContradictionRecord.exists(disk, directory))
+        } catch { throw .disk(error) }
     }
 
     /// After a read error, opens the file without touching its bad blocks.
@@ -172,27 +209,6 @@ public struct MemberOpening {
                 "the database received with the snapshot at \(found.marker.index) only has entries up to \(newest)")
         }
         return adopted
-    }
-
-    private func openLog(
-        from marker: SnapshotMarker, exists: Bool, _ completeness: LogCompleteness
-    ) throws(MemberFailure) -> WriteAheadLog {
-        var options = WriteAheadLog.Options(segmentSize: segmentSize, syncs: syncs)
-        options.zeroedAhead = min(256 << 10, segmentSize / 4)
-        do throws(WALError) {
-            if exists {
-                let report = progress
-                return try WriteAheadLog.open(
-                    disk, directory.walPath, from: marker, options: options,
-                    contradiction: { completeness.contradiction(of: $0, from: marker.index) }, progress: { report(.replayed($0)) }
-                )
-            }
-            let metadata = LogMetadata(member: settings.memberID, cluster: settings.clusterID)
-            return try WriteAheadLog.create(disk, directory.walPath, metadata: metadata.encoded(), options: options)
-        } catch {
-            if case .locked = error { throw .locked("write-ahead log: \(error)") }
-            throw .log(error)
-        }
     }
 
     /// What raft starts from. An empty log is that of a member which never got past its creation. Where it founds the cluster,

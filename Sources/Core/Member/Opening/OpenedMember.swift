@@ -23,14 +23,19 @@ public struct OpenedMember: ~Copyable {
     let origin: PageFileOrigin?
     /// Who belonged to the cluster by what the page file holds; the log may know of changes since.
     public let storedMembers: [MemberRecord]
+    public let abstention: AbstentionRecord?
+    public let isContradicted: Bool
 
     /// What people should know of how the directory was found.
     public enum Notice: Equatable, Sendable {
         case created
         case restarted(commit: LogIndex, snapshot: LogIndex)
         case tornTail(file: String, offset: Int)
-        /// A lone member's log ended at `last`. It continues from its page file, which has applied entries up to `applied`.
+        /// A lone member's log ended at `last`. It continues from its page file, which has applied entries up to `applied`, at a
+        /// raised revision.
         case logEndLost(last: LogIndex, applied: LogIndex)
+        /// Records have been restored from the log's trailer.
+        case logRepaired(FileDamage)
         /// The log was damaged, and has been written anew from its intact records.
         case logRewritten([FileDamage])
         /// Unreadable blocks of the page file held no data, and have been overwritten.

@@ -18,6 +18,7 @@ public struct SoundLog {
     public let lastIndex: LogIndex
     /// A start needs a page file that is not older than this snapshot.
     public let snapshotIndex: LogIndex
+    public let mayHaveLostRecords: Bool
 
     /// Throws if records are damaged that the member needs.
     public init(_ directory: DataDirectory, on disk: any Disk) throws(MemberFailure) {
@@ -39,6 +40,7 @@ public struct SoundLog {
         let metadata = try LogMetadata(replay.metadata, in: directory)
         memberID = metadata.member
         clusterID = metadata.cluster
+        mayHaveLostRecords = replay.doubt != nil
         snapshotIndex = found.marker.index
         (lastTerm, lastIndex) = replay.entries.last.map { ($0.term, $0.index) } ?? (found.marker.term, found.marker.index)
         var states: [Membership] = [Membership(found.membership, learnerLimit: .max)]

@@ -55,6 +55,19 @@ public struct StateMachineOpening: Sendable {
         return true
     }
 
+    /// Makes watchers list again after a loss of writes.
+    func raiseRevision(in file: PageFile) throws(MemberFailure) {
+        do {
+            let compacted: Int64 = try SmallBuckets.compactRevision(file.beginRead())
+            let transaction: PageStore.WriteTransaction = try file.beginWrite()
+            try transaction.raiseRevision(by: PageStore.WriteTransaction.revisionsAfterLoss, from: compacted)
+            try transaction.commit()
+        } catch {
+            if case .disk(let cause)? = (error as? PageFileError)?.reason { throw .disk(cause) }
+            throw .pageFile("\(directory.pageFilePath): \(error)")
+        }
+    }
+
     /// The newest entry whose changes the page file holds.
     func consistentIndex(of file: PageFile) throws(MemberFailure) -> UInt64 {
         do { return try SmallBuckets.consistentIndex(try file.beginRead()) } catch {

@@ -68,7 +68,8 @@ public final class SelfReplacement {
         switch response {
         case .unavailable(let reason):
             position += 1
-            obstacle = "looking for the leader; " + reason
+            obstacle =
+                "looking for the leader; \(reason); if the quorum is lost for good, stop this member, and run quorate recover on an intact one"
             return request(after: .milliseconds(position < record.others.count ? 0 : 500))
         case .deferred(let reason):
             obstacle = reason

@@ -51,7 +51,7 @@ public enum BootstrapRefusal: Error, Equatable, Sendable, CustomStringConvertibl
         switch self {
         case .alreadyBootstrapped(let id):
             "member \(MemberIdentity.text(id)) has already been bootstrapped: "
-                + "if its data is lost, remove it from the cluster, add it again, and start it with --initial-cluster-state existing"
+                + "if its data is lost, start it with --initial-cluster-state existing, and it catches up before it votes"
         case .noAnswer: "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs"
         case .noVersion: "incompatible with current running cluster: no member returned the cluster version"
         case .countDiffers(let cluster): "error validating peerURLs \(cluster.text): member count is unequal"
@@ -141,7 +141,7 @@ public enum Bootstrap {
     public enum Place: Equatable, Sendable {
         /// It has never served.
         case free
-        /// It served under this name before. etcd lets it come back with nothing, and so does this.
+        /// It served under this name before. It may come back with nothing, but must not vote until it has caught up.
         case lostItsData
     }
 
