@@ -6,7 +6,8 @@ import signal
 import time
 from collections.abc import Iterable, Iterator
 
-from harness.damage import BLOCK, damage_block
+from harness.damage import BLOCK, damage_block, zero_end_of_wal
+from harness.wal import end_of_records
 
 from .formation import take_image
 from .machine import Machine
@@ -134,8 +135,8 @@ def _self_healing_victim(turn: Turn, loses_entries: bool) -> Machine:
 
 def _damage_blocks(turn: Turn, victim: Machine, pattern: str) -> None:
     file = max((victim.folder / "member/member").glob(pattern))
-    used = len(file.read_bytes().rstrip(b"\0"))
-    for _ in range(turn.chance.choice([1, 1, 8])):
+    used = end_of_records(file.read_bytes()) if file.suffix == ".wal" else len(file.read_bytes().rstrip(b"\0"))
+    for _ in range(turn.chance.choice([1, 1, 8]) if len(turn.world.voters) > 1 else 1):
         offset, how = turn.chance.randrange(used), turn.chance.choice(["flipped", "zeroed"])
         damage_block(file, offset, how, None)
         turn.note(f"block {offset // BLOCK} of {used // BLOCK} of {file.name} is {how}")
@@ -158,6 +159,42 @@ def damage_pages_in_use(turn: Turn) -> None:
         time.sleep(turn.seconds)
         with _losing_data(turn, victim):
             pass
+
+
+@trouble(fits=lambda shape: shape.voters == 1 and not shape.previous_release, changes_members=True, weight=2)
+def damage_only_wal(turn: Turn) -> None:
+    turn.require(len(turn.world.voters) == 1)
+    (victim,) = turn.victims()
+    with turn.condition(victims=names([victim])):
+        with switched_off(turn, [victim]):
+            if turn.chance.random() < 0.7:
+                zero_end_of_wal(victim.folder / "member")
+            else:
+                _damage_blocks(turn, victim, "wal/*.wal")
+        victim.boot()
+
+
+@trouble(targets=("all",), fits=can_self_heal, changes_members=True, runs_alone=True, weight=1.5)
+def zero_wal_of_bare_quorum(turn: Turn) -> None:
+    """A bare quorum loses power, and one of it the end of its WAL. That one returns first, with the voters that lack the writes."""
+    world = turn.world
+    turn.victims()
+    voters = turn.chance.sample(world.voters, len(world.voters))
+    absent, quorum = voters[: (len(voters) - 1) // 2], voters[(len(voters) - 1) // 2 :]
+    victim = quorum[0]
+    turn.require(absent and not victim.has_lost_entries)
+    victim.has_lost_entries = True
+    with turn.condition(victims=names(voters)) as condition:
+        with switched_off(turn, absent):
+            halted = now()
+            world.expect("the others go on", lambda: _has_written(world.record, names(quorum), halted), despite=condition)
+            with switched_off(turn, quorum):
+                zero_end_of_wal(victim.folder / "member")
+        for machine in [victim, *absent]:
+            machine.boot()
+        time.sleep(2 * PEER_DIAL_TIMEOUT)
+        for machine in quorum[1:]:
+            machine.boot()
 
 
 def _revert(turn: Turn, victim: Machine, image: str, boot_seconds: float = 0) -> None:

@@ -4,6 +4,7 @@ import os
 import pathlib
 
 from .faults import Faults
+from .wal import end_of_records
 
 BLOCK = 4096
 KINDS = ["flipped", "zeroed", "unreadable"]
@@ -19,6 +20,14 @@ def damage_block(path: pathlib.Path, offset: int, kind: str, faults: Faults) -> 
             os.pwrite(file.fileno(), bytes(min(BLOCK, path.stat().st_size - start)), start)
         else:
             faults.begin("bad", f"{path.stat().st_ino} {start}")
+
+
+def zero_end_of_wal(data_dir: pathlib.Path, blocks: int = 1) -> None:
+    """Zeroes the last blocks that hold records."""
+    segment = max(data_dir.glob("member/wal/*.wal"))
+    end = end_of_records(segment.read_bytes())
+    for number in range(blocks):
+        damage_block(segment, end - 1 - number * BLOCK, "zeroed", None)
 
 
 def flip_entry(wal_dir, text):

@@ -82,6 +82,10 @@ def records(segment):
         yield kind, data
 
 
+def end_of_records(segment: bytes) -> int:
+    return max((end for _, _, _, end in _frames(segment)), default=0)
+
+
 def _frames(segment):
     """Type, data and checksum of every record, and where it ends."""
     position = 0

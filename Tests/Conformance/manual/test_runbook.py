@@ -501,6 +501,35 @@ def test_reverted_host(hosts, tmp_path):
     hosts.agree(THREE, before="1")
 
 
+@pytest.mark.variation
+def test_lost_writes(found, tmp_path):
+    hosts = found(timing=QUICK)
+    witness, reverted, laggard = (hosts[name] for name in THREE)
+    for host in (laggard, reverted):
+        host.daemon.stop()
+    shutil.copytree(reverted.data, tmp_path / "image", ignore=shutil.ignore_patterns("*.sock"))
+    reverted.start()
+    hosts.ctl("put", "lost", "1", members=[witness])
+    for host in (reverted, witness):
+        host.daemon.stop()
+    shutil.rmtree(reverted.data)
+    shutil.copytree(tmp_path / "image", reverted.data)
+    for host in (reverted, laggard):
+        host.start()
+    # Each election raises the term, which has to pass the witness's.
+    for _ in range(4):
+        hosts.ctl("put", "later", "1", members=[reverted])
+        for host in (reverted, laggard):
+            host.daemon.stop()
+            host.start()
+    hosts.await_health([reverted, laggard])
+    witness.start()
+    poll(lambda: "the cluster has lost acknowledged writes" in witness.daemon.log_text(), witness.daemon.log_tail)
+    assert "lost" in hosts.run("runbook/lost-writes.md")
+    hosts.await_health([witness])
+    hosts.agree(THREE, before="1", later="1")
+
+
 @pytest.mark.slow
 def test_restart_and_upgrade(found):
     hosts = found(timing=AS_SHIPPED)

@@ -51,8 +51,11 @@ def flip(member):
 
 
 def overwrite_head(member):
+    """Of two blocks, because an only voter would restore one."""
     with open(next(wal(member).glob("*.wal")), "r+b") as file:
-        file.write(b"\xff" * 64)
+        for offset in (0, 4096):
+            file.seek(offset)
+            file.write(b"\xff" * 64)
 
 
 def flip_and_ruin_page_file(member):

@@ -162,7 +162,7 @@ def check(data_dir, version="auto"):
 
 
 def logged(data_dir):
-    return {path.name: path.read_bytes() for path in (data_dir / "member" / "wal").glob("*.wal")}
+    return {path.name: list(wal.records(path.read_bytes())) for path in (data_dir / "member" / "wal").glob("*.wal")}
 
 
 def refused(member, reason, checked=True):

@@ -1,15 +1,20 @@
 """Power cuts under a real file system."""
 
+import concurrent.futures
+import contextlib
 import os
 import shutil
 import subprocess
 
+import grpc
 import pytest
 
+from harness.client import ALL_KEYS
+from harness.cluster import Cluster
 from harness.daemon import poll, quorate
 from harness.hosts import run, writing
 from harness.power import volume
-from harness.timing import DEADLINE
+from harness.timing import DEADLINE, QUICK
 
 pytestmark = pytest.mark.slow
 CORRUPT, DISK = 65, 74
@@ -47,6 +52,41 @@ def test_a_cluster_under_load_loses_no_acknowledged_write(hosts, disk):
             members[0].await_health(3)
             writes.await_more()
     assert not list(disk.path.rglob("*.damaged*"))
+
+
+@contextlib.contextmanager
+def putting(member, size, acknowledged):
+    """Eight clients write new keys until their member fails."""
+
+    def write():
+        with member.connect() as client, contextlib.suppress(grpc.RpcError):
+            while True:
+                client.put(key := os.urandom(8).hex().encode(), b"v" * size)
+                acknowledged.append(key)
+
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        for _ in range(8):
+            pool.submit(write)
+        yield
+
+
+@pytest.mark.parametrize("size", [256, 4096, 65_536])
+def test_a_cluster_starts_by_itself_after_each_cut(daemons, reference, disk, size):
+    """With -s, it prints how often a member abstained. CUTS sets their number."""
+    cluster = Cluster(daemons, [quorate()] * 3, reference, flags=["--auto-compaction-retention=1s"], timing=QUICK)
+    for member in cluster.members:
+        member.data_dir = disk.path / member.name
+    cluster.start()
+    cuts = int(os.environ.get("CUTS", "5"))
+    for _ in range(cuts):
+        keys = []
+        with putting(cluster.leader(), size, keys):
+            poll(lambda keys=keys: len(keys) > 200, "writes succeed")
+            cut_and_reboot(disk, cluster.members)
+        assert cluster.start()[0].client.range(*ALL_KEYS, count_only=True)["count"] >= len(keys)
+        assert all(cluster[0].client.get(key) for key in keys[-16:])
+        cluster[0].client.delete(*ALL_KEYS)
+    print(f"{sum(member.log_text().count('does not vote') for member in cluster.members)} of {3 * cuts} members abstained")
 
 
 @pytest.mark.parametrize("syncs", [True, False])
