@@ -176,7 +176,7 @@ def damage_only_wal(turn: Turn) -> None:
 
 @trouble(targets=("all",), fits=can_self_heal, changes_members=True, runs_alone=True, weight=1.5)
 def zero_wal_of_bare_quorum(turn: Turn) -> None:
-    """A bare quorum loses power, and one of it the end of its WAL. That one returns first, with the voters that lack the writes."""
+    """A bare quorum loses power. One member loses the end of its WAL, and returns first, with the voters that lack the writes."""
     world = turn.world
     turn.victims()
     voters = turn.chance.sample(world.voters, len(world.voters))

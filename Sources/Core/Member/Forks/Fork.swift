@@ -13,7 +13,7 @@ public struct Fork: Equatable, Sendable {
         /// Only this side has.
         case ahead
         case conflict
-        /// Neither need have, but that member has committed entries that the others lack. It may be this member.
+        /// The membership may be the same, but the named member has committed entries that the others lack. It may be this member.
         case lostWrites
     }
 
@@ -28,7 +28,7 @@ public struct Fork: Equatable, Sendable {
         kind = other.isContradicted ? .lostWrites : other.contains(own) ? behind : own.contains(other) ? .ahead : .conflict
     }
 
-    /// As that member itself reports it.
+    /// The report of the member that has the lost writes.
     init(contradicted member: MemberID) {
         peer = member
         name = "this member"

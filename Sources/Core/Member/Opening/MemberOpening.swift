@@ -156,7 +156,7 @@ public struct MemberOpening {
         }
     }
 
-    /// What keeps the member out of elections. A forced cluster has no other members, so that ends with it.
+    /// The records that keep the member out of elections. A forced cluster has no other members, so it removes them.
     private func readRecords(hasData: Bool) throws(MemberFailure) -> (AbstentionRecord?, isContradicted: Bool) {
         do {
             if forcesNewCluster, hasData {

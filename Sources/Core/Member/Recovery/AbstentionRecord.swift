@@ -43,7 +43,7 @@ public struct AbstentionRecord: Equatable, Sendable {
         return record
     }
 
-    /// What an earlier start has found still holds.
+    /// A greater doubt from an earlier start is kept.
     static func add(_ doubt: Doubt, _ disk: any Disk, _ directory: DataDirectory) throws(DiskError) {
         let earlier: AbstentionRecord? = try read(disk, directory)
         var record = AbstentionRecord(emptiedAmong: earlier?.voters ?? [])

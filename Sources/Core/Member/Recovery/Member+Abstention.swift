@@ -5,7 +5,7 @@ import WAL
 
 /// Keeps a member that may have forgotten records from voting, and an only voter from forgetting any.
 extension Member {
-    /// Before anything that Raft has committed is applied.
+    /// To be called before committed entries are applied, so that an only voter has copied them by then.
     func protectLogTail() throws(MemberFailure) {
         log.note(leader: raft.leader, of: raft.term)
         let commitsAlone: Bool = isOnlyVoter && raft.role == .leader
