@@ -83,6 +83,9 @@ def test_a_member_whose_log_has_lost_entries_neither_votes_nor_serves(daemons, r
     with open(newest_segment(member), "r+b") as segment:
         segment.seek((segment.read(1 << 20).index(b"HERE") // 512 + 1) * 512)
         segment.write(bytes(512 if proof == "later records" else 1 << 20))
+        if proof == "page file":
+            # With its trailer, the member would go on from the page file, and abstain.
+            segment.truncate()
     if proof != "page file":
         page_file.write_bytes(old_pages)
     before = newest_segment(member).read_bytes()

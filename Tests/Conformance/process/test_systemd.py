@@ -172,7 +172,8 @@ def test_failures_at_start_have_codes_of_their_own(daemons, notify, tmp_path):
     first.stop()
 
     segment = next(first.data_dir.glob("member/wal/*.wal"))
-    content = bytearray(segment.read_bytes())
+    # Without the trailer, from which the member would restore the block.
+    content = bytearray(segment.read_bytes()[: 1 << 20])
     content[20] ^= 0xFF
     segment.write_bytes(content)
     other = notify()

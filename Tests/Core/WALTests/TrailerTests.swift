@@ -153,7 +153,8 @@ import Testing
     @Test(arguments: [true, false]) func aRecordThatEndsInUnwrittenSpaceWasNeverSynced(isHole: Bool) throws {
         let disk = try emptyDisk()
         var options = Self.options
-        options.segmentSize = 1 << 20
+        // The simulated disk has holes only in units of 16 KiB, so the trailer begins with one.
+        options.segmentSize = (1 << 20) - Self.block
         var log = try WriteAheadLog.create(disk, logPath, metadata: metadata, options: options)
         try log.append(HardState(term: 2), [], sync: true)
         let interrupted = disk.copy()

@@ -84,7 +84,9 @@ struct WALTarget: FuzzTarget {
             parts.append(InputPart(tag: Tag.snapshot.rawValue, bytes: snapshot.encoded()))
         }
         for name in try SegmentName.list(disk, directory.walPath) {
-            let bytes = disk.contents("\(directory.walPath)/\(name)") ?? []
+            let file = disk.contents("\(directory.walPath)/\(name)") ?? []
+            // The trailer is longer than an input may be.
+            let bytes = Array(file.prefix(WALImage.endOfRecords(in: file) + 8))
             parts.append(InputPart(tag: Tag.segment.rawValue, bytes: Array(name.description.utf8)))
             parts += raw ? [InputPart(tag: Tag.raw.rawValue, bytes: bytes)] : try Self.records(in: bytes)
         }
